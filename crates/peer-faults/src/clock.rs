@@ -9,4 +9,4 @@ mod shortfalls;
 mod skip;
 
 pub(crate) use node_clock::{ActiveFault, NodeClock};
-pub(crate) use skip::skip_as_fault;
+pub(crate) use skip::{FinishedSkip, skip_as_fault};

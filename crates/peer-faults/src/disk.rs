@@ -18,7 +18,8 @@ mod reporter;
 
 use self::reporter::Reporter;
 
-struct Simulated(peer_disk::Device);
+/// Gives the runtime, which does not depend on `peer-disk`, access to a disk.
+struct SimulatedDisk(peer_disk::Device);
 
 pub(crate) fn create(
     peer: &NodeId,
@@ -32,36 +33,39 @@ pub(crate) fn create(
             "it needs Linux with the GNU C library",
         ));
     }
-    let (directory, mut reporter) = (options.directory.clone(), Reporter::new(peer, owner));
+
+    let mut reporter = Reporter::new(peer, owner);
     let observer = Box::new(move |event| reporter.report(event));
     let device = peer_disk::Device::new(
-        &directory,
+        &options.directory,
         options.fillable,
         options.incremental_syncs,
         observer,
-    );
-    Ok(Arc::new(Simulated(device.map_err(not_started)?)))
+    )
+    .map_err(setup_error)?;
+    Ok(Arc::new(SimulatedDisk(device)))
 }
 
 /// Returns the disk of `peer`, or the error for an `operation` that needs one.
 pub(crate) fn device(peer: &Peer, operation: &str) -> Result<peer_disk::Device, Error> {
-    Ok(simulated(peer.disk().device(operation)?).clone())
+    let disk = peer.disk();
+    let device = disk.device(operation)?;
+    Ok(downcast(device).clone())
 }
 
-/// Turns the power on for a new process. The result must receive the system calls of that process.
+/// Turns the power on for a new process. Returns the service that must receive the system calls of
+/// that process.
 pub(crate) async fn before_spawn(disk: &dyn DiskDevice) -> Result<Arc<dyn Service>, Error> {
-    let disk = simulated(disk);
-    disk.before_spawn().await.map_err(not_started)
+    let disk = downcast(disk);
+    disk.before_spawn().await.map_err(setup_error)
 }
 
-fn simulated(disk: &dyn Any) -> &peer_disk::Device {
-    &disk
-        .downcast_ref::<Simulated>()
-        .expect("this module creates all disks")
-        .0
+fn downcast(disk: &dyn Any) -> &peer_disk::Device {
+    let SimulatedDisk(device) = disk.downcast_ref().expect("this module creates all disks");
+    device
 }
 
-impl DiskDevice for Simulated {
+impl DiskDevice for SimulatedDisk {
     fn before_stop(&self) {
         self.0.before_stop();
     }
@@ -78,8 +82,8 @@ impl DiskDevice for Simulated {
         self.0.stall_flag()
     }
 
-    fn apply_command(&self, change: DiskCommand) -> FaultFuture<'_, io::Result<()>> {
-        match change {
+    fn apply_command(&self, command: DiskCommand) -> FaultFuture<'_, io::Result<()>> {
+        match command {
             DiskCommand::Inject(fault) => Box::pin(self.0.inject(fault)),
             DiskCommand::Tear(seed) => Box::pin(self.0.tear(seed)),
             DiskCommand::Fill => Box::pin(self.0.fill()),
@@ -106,7 +110,7 @@ impl DiskDevice for Simulated {
     }
 }
 
-fn not_started(error: io::Error) -> Error {
+fn setup_error(error: io::Error) -> Error {
     Error::new(
         DetailedKind::Io,
         FailedOperation::Start,

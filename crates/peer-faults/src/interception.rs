@@ -4,6 +4,7 @@ use std::io;
 
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{Deadline, keeper_answer_timeout};
+use peer_clock::FirstExec;
 use peer_node::diag::error::{DetailedKind, Error, FailedOperation};
 use peer_runtime::faults::clock::ClockDevice;
 use peer_runtime::faults::disk::DiskDevice;
@@ -14,54 +15,68 @@ use peer_seccomp::Interception;
 use super::clock::NodeClock;
 use super::disk;
 
+/// Adds the seccomp filter to `request`. The caller awaits the returned future after the spawn, to
+/// learn whether the new process has got its disk and its clock.
 pub(crate) async fn intercept(
     disk: Option<&dyn DiskDevice>,
     clock: Option<&dyn ClockDevice>,
     request: &mut SpawnRequest,
 ) -> Result<InterceptionAttached, Error> {
     let option = if disk.is_some() { "disk" } else { "clock" };
-    let failed = move |error| {
-        Error::new(
-            DetailedKind::Io,
-            FailedOperation::Start,
-            format!("cannot set up its `{option}`: {error}"),
-        )
-    };
+
     // The disk comes first, because it refuses io_uring, and must learn of programs for another
     // architecture.
     let mut services = Vec::new();
     if let Some(disk) = disk {
         services.push(disk::before_spawn(disk).await?);
     }
-    let (of_clock, first_exec) = clock
-        .map(|clock| NodeClock::of(clock).before_spawn())
-        .unzip();
-    services.extend(of_clock);
-    let interception = Interception::open(services).map_err(failed)?;
+    let mut first_exec = None;
+    if let Some(clock) = clock {
+        let (service, exec) = NodeClock::of(clock).before_spawn();
+        services.push(service);
+        first_exec = Some(exec);
+    }
+
+    let interception = Interception::open(services).map_err(|error| setup_error(option, error))?;
     request.intercept = Some(interception.request.clone());
+
     Ok(Box::pin(async move {
-        interception.confirm().await.map_err(failed)?;
-        let Some(first_exec) = first_exec else {
-            return Ok(());
-        };
-        match io_thread::within(Deadline::after(keeper_answer_timeout()), first_exec).await {
-            None => Err(failed(io::ErrorKind::TimedOut.into())),
-            Some(Ok(Err(error))) if error.kind() == io::ErrorKind::PermissionDenied => {
-                Err(untraceable(&error))
-            }
-            // Without a result, the process has been killed, which its control process reports.
-            Some(result) => result.unwrap_or(Ok(())).map_err(failed),
+        let confirmed = interception.confirm().await;
+        confirmed.map_err(|error| setup_error(option, error))?;
+
+        match first_exec {
+            Some(first_exec) => wait_for_clock(first_exec, option).await,
+            None => Ok(()),
         }
     }))
 }
 
-fn untraceable(error: &io::Error) -> Error {
-    Error::option(
-        "clock",
-        true,
-        format!("`peer` must trace the process for a moment, but {error}"),
-    )
-    .hint(
+/// Waits until the first program of the process has got its clock.
+async fn wait_for_clock(first_exec: FirstExec, option: &str) -> Result<(), Error> {
+    let deadline = Deadline::after(keeper_answer_timeout());
+    let Some(received) = io_thread::within(deadline, first_exec).await else {
+        return Err(setup_error(option, io::ErrorKind::TimedOut.into()));
+    };
+    let Ok(result) = received else {
+        // Without a result, the process has been killed, which its control process reports.
+        return Ok(());
+    };
+
+    result.map_err(|error| match error.kind() {
+        io::ErrorKind::PermissionDenied => untraceable_error(&error),
+        _ => setup_error(option, error),
+    })
+}
+
+/// `option` is the start option that the error names.
+fn setup_error(option: &str, error: io::Error) -> Error {
+    let what = format!("cannot set up its `{option}`: {error}");
+    Error::new(DetailedKind::Io, FailedOperation::Start, what)
+}
+
+fn untraceable_error(error: &io::Error) -> Error {
+    let why = format!("`peer` must trace the process for a moment, but {error}");
+    Error::option("clock", true, why).hint(
         "run the test without `strace -f`, with the sysctl `kernel.yama.ptrace_scope` at 0 or 1, \
          and in a container with `--cap-add SYS_PTRACE`",
     )

@@ -26,18 +26,19 @@ use crate::nemesis::watch_histories;
 use crate::network::Net;
 
 #[linkme::distributed_slice(PEER_FAULTS)]
-static FAULTS: &'static dyn FaultProvider = &Linked;
+static FAULTS: &'static dyn FaultProvider = &Faults;
 
 #[linkme::distributed_slice(PEER_TRIALS)]
 static TRIALS: TrialTable = TrialTable {
     add_evidence: trials::add_evidence,
-    attempt: trials::attempt,
-    campaign: trials::campaign,
+    attempt: trials::run_attempt,
+    campaign: trials::run_campaign,
 };
 
-struct Linked;
+/// Gives the runtime the disks, clocks and networks of this crate.
+struct Faults;
 
-impl FaultProvider for Linked {
+impl FaultProvider for Faults {
     fn before_main(&self, args: &[OsString]) {
         peer_switch::serve_if_asked(args);
     }
@@ -82,9 +83,10 @@ impl FaultProvider for Linked {
         on_lost: OnSwitchLost,
         seed: Option<u64>,
     ) -> FaultFuture<'static, Result<Arc<dyn ScopeNetworkSession>, Error>> {
-        Box::pin(
-            async move { Ok(start::start(on_lost, seed).await? as Arc<dyn ScopeNetworkSession>) },
-        )
+        Box::pin(async move {
+            let session = start::start_network(on_lost, seed).await?;
+            Ok(session as Arc<dyn ScopeNetworkSession>)
+        })
     }
 
     fn enter_network<'a>(
@@ -93,7 +95,7 @@ impl FaultProvider for Linked {
         name: Option<String>,
         request: &'a mut SpawnRequest,
     ) -> FaultFuture<'a, Result<(), Error>> {
-        Box::pin(joining::enter(endpoint, name, request))
+        Box::pin(joining::enter_network(endpoint, name, request))
     }
 
     fn connect(

@@ -86,8 +86,8 @@ pub(super) fn note_connected_peers(nodes: &[&NodeClock], test: &Scope) {
             }
 
             let text = format!(
-                "no time has passed for `{}`, to which `{}` is connected; if the test depends on its \
-                 time, skip both with `Clocks::of`, for which each needs a clock",
+                "no time has passed for `{}`, to which `{}` is connected; if the test depends on \
+                 its time, skip both with `Clocks::of`, for which each needs a clock",
                 peer.id().display_name(),
                 node.id.display_name()
             );

@@ -21,6 +21,9 @@ use peer_switch::network::Network;
 
 use super::escapes::{Change, Escapes};
 
+const NANOS_PER_MILLI: u64 = 1_000_000;
+
+/// The clock of a node. It outlives the restarts of the node's process.
 pub(crate) struct NodeClock {
     pub(super) id: NodeId,
     owner: Arc<dyn PeerOwner>,
@@ -33,6 +36,7 @@ pub(crate) struct NodeClock {
     pub(super) skipped_by: Mutex<Option<Scope>>,
 }
 
+/// A fault of the wall clock that has not been healed.
 pub(crate) struct ActiveFault {
     injected: InjectedFault,
     pub(crate) band: FaultBand,
@@ -46,22 +50,13 @@ impl NodeClock {
         endpoint: Option<Endpoint>,
         owner: Arc<dyn PeerOwner>,
     ) -> Result<Self, Error> {
-        let escapes = Arc::new(Mutex::new(Escapes::new(
-            id.name.to_string(),
-            Arc::clone(&owner),
-        )));
+        let escapes = Escapes::new(id.name.to_string(), Arc::clone(&owner));
+        let escapes = Arc::new(Mutex::new(escapes));
+
         let observed = Arc::clone(&escapes);
-        let clock =
-            Clock::new(Box::new(move |event| observed.lock().record(event))).map_err(|error| {
-                match error.kind() {
-                    io::ErrorKind::Unsupported => Error::option("clock", true, error),
-                    _ => Error::new(
-                        DetailedKind::Io,
-                        FailedOperation::Start,
-                        format!("cannot set up its `clock`: {error}"),
-                    ),
-                }
-            })?;
+        let on_escape = Box::new(move |event| observed.lock().record(event));
+        let clock = Clock::new(on_escape).map_err(setup_error)?;
+
         Ok(Self {
             id: id.clone(),
             owner,
@@ -73,17 +68,21 @@ impl NodeClock {
         })
     }
 
+    /// Recovers the concrete type of a clock that the runtime holds.
     pub(crate) fn of(clock: &dyn ClockDevice) -> &Self {
         (clock as &dyn Any)
             .downcast_ref()
             .expect("this module creates all clocks")
     }
 
+    /// Prepares the clock for a new process. Returns the service that must receive the system calls
+    /// of that process, and a future that completes when its first program has got the clock.
     pub(crate) fn before_spawn(&self) -> (Arc<dyn Service>, FirstExec) {
         self.escapes.lock().restarted();
         self.clock.before_spawn()
     }
 
+    /// Injects a fault of the wall clock. Errors name `operation`.
     pub(crate) fn begin(
         &self,
         operation: &str,
@@ -91,6 +90,7 @@ impl NodeClock {
     ) -> Result<Arc<ActiveFault>, Error> {
         self.check_before_change(operation)?;
         let mut active = self.active.lock();
+
         // The band begins first, so that no consequence of the fault seems to precede it.
         let text = format!("{}: {fault}", self.id.display_name());
         let band = begin_band(&text, &[self]);
@@ -98,11 +98,13 @@ impl NodeClock {
             .clock
             .inject(fault)
             .map_err(|why| clock_error(operation, why))?;
+
         let unread = PendingWarning::unless(WarningMessage::ClockNotRead(text), witness);
         self.escapes.lock().changed(Change::WallClock);
-        self.tell_owner(PeerEvent::FaultBand(&band));
+        self.notify_owner(PeerEvent::FaultBand(&band));
         self.note_change(&fault.to_string());
-        self.tell_owner(PeerEvent::PendingWarning(unread.clone()));
+        self.notify_owner(PeerEvent::PendingWarning(unread.clone()));
+
         let begun = Arc::new(ActiveFault {
             injected,
             band,
@@ -118,42 +120,46 @@ impl NodeClock {
         let ended: Vec<_> = active
             .extract_if(.., |fault| only.is_none_or(|only| Arc::ptr_eq(only, fault)))
             .collect();
+
         if !ended.is_empty() {
-            self.clock.keep_only(
-                &active
-                    .iter()
-                    .map(|fault| fault.injected)
-                    .collect::<Vec<_>>(),
-            );
+            let remaining: Vec<_> = active.iter().map(|fault| fault.injected).collect();
+            self.clock.keep_only(&remaining);
             for fault in &ended {
                 fault.band.end();
             }
-            self.note_change(&only.map_or_else(
-                || "healed".to_owned(),
-                |only| format!("end of {}", only.injected.fault),
-            ));
+
+            let change = match only {
+                Some(only) => format!("end of {}", only.injected.fault),
+                None => "healed".to_owned(),
+            };
+            self.note_change(&change);
         }
-        self.check("heal")
+        self.check_no_process_missed("heal")
     }
 
+    /// Whether the test has ever asked for a fault or a skip of this clock.
     pub(crate) fn was_changed(&self) -> bool {
         self.escapes.lock().change.is_some()
     }
 
-    /// The test also gets a warning, in case it ignores the error.
+    /// Fails if a process of the node has not got the clock.
     pub(super) fn check_before_change(&self, operation: &str) -> Result<(), Error> {
-        self.check(operation)
-            .inspect_err(|_| self.escapes.lock().changed(Change::WallClock))
+        let result = self.check_no_process_missed(operation);
+        if result.is_err() {
+            // Recording the change raises a warning too, in case the test ignores the error.
+            self.escapes.lock().changed(Change::WallClock);
+        }
+        result
     }
 
-    fn check(&self, operation: &str) -> Result<(), Error> {
+    fn check_no_process_missed(&self, operation: &str) -> Result<(), Error> {
         self.escapes
             .lock()
             .check()
             .map_err(|what| Error::new(DetailedKind::Io, operation, what))
     }
 
-    pub(super) fn tell_owner(&self, event: PeerEvent<'_>) {
+    pub(super) fn notify_owner(&self, event: PeerEvent<'_>) {
         self.owner.on_event(&self.id.name, event);
     }
 
@@ -175,9 +181,9 @@ impl NodeClock {
         }
 
         let text = format!(
-            "a skip lets no time pass for a shared server, and this test uses {}; if the test depends \
-             on that time, give it a server of its own, as with `postgres().start()`, and skip both \
-             with `Clocks::of`",
+            "a skip lets no time pass for a shared server, and this test uses {}; if the test \
+             depends on that time, give it a server of its own, as with `postgres().start()`, and \
+             skip both with `Clocks::of`",
             names.join(", ")
         );
         self.escapes
@@ -185,29 +191,45 @@ impl NodeClock {
             .raise_once("shared servers", WarningMessage::ClockNote(text));
     }
 
-    /// Adds a line to the node's console, where the times in its own lines now jump.
+    /// Adds a line about a change of the clock to the node's console. The line explains why the
+    /// times in the node's own lines jump.
     pub(super) fn note_change(&self, change: &str) {
         let skipped = self.clock.skipped();
-        let error = self.clock.error();
-        let lead = error.unwrap_or(0).saturating_add(skipped.as_nanos() as i64);
-        let distance = Duration::from_millis((lead.unsigned_abs() + 500_000) / 1_000_000);
+        let fault_nanos = self.clock.error();
+        let lead_nanos = fault_nanos
+            .unwrap_or(0)
+            .saturating_add(skipped.as_nanos() as i64);
+        let distance = round_to_millis(lead_nanos.unsigned_abs());
 
-        let state = if skipped.is_zero() && error.is_none() {
+        let state = if skipped.is_zero() && fault_nanos.is_none() {
             "now shows the true time".to_owned()
         } else if skipped.is_zero() && distance.is_zero() {
             "begins to leave the true time".to_owned()
         } else {
-            let direction = if lead > 0 { "ahead" } else { "behind" };
+            let direction = if lead_nanos > 0 { "ahead" } else { "behind" };
             format!("is now {} {direction}", in_one_unit(distance))
         };
-        self.tell_owner(PeerEvent::Note(&format!("{change}: the clock {state}")));
+        self.notify_owner(PeerEvent::Note(&format!("{change}: the clock {state}")));
     }
+}
+
+fn round_to_millis(nanos: u64) -> Duration {
+    Duration::from_millis((nanos + NANOS_PER_MILLI / 2) / NANOS_PER_MILLI)
+}
+
+fn setup_error(error: io::Error) -> Error {
+    if error.kind() == io::ErrorKind::Unsupported {
+        return Error::option("clock", true, error);
+    }
+    let what = format!("cannot set up its `clock`: {error}");
+    Error::new(DetailedKind::Io, FailedOperation::Start, what)
 }
 
 pub(super) fn clock_error(operation: &str, why: ClockError) -> Error {
     Error::new(DetailedKind::BadOption, operation, why.to_string())
 }
 
+/// Begins the band of a change of these clocks on the timeline.
 pub(super) fn begin_band(text: &str, clocks: &[&NodeClock]) -> FaultBand {
     let mut nodes = Vec::new();
     let mut escape_lists = Vec::new();

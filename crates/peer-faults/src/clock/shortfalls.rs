@@ -57,23 +57,24 @@ fn has_probably_mattered(shortfall: &Shortfall) -> bool {
 pub(super) fn describe(shortfall: &Shortfall, node: &str, action: &str) -> WarningMessage {
     let text = match shortfall {
         Shortfall::Computation { program, .. } => format!(
-            "`{action}` stopped waiting while `{program}` in `{node}` was still computing, so that work \
-             may be unfinished or have timed out; if it ends by itself, wait longer for it with \
-             {MORE_PATIENCE}"
+            "`{action}` stopped waiting while `{program}` in `{node}` was still computing, so that \
+             work may be unfinished or have timed out; if it ends by itself, wait longer for it \
+             with {MORE_PATIENCE}"
         ),
         Shortfall::HeldUp => format!(
-            "`{action}` stopped waiting while a thread was held up, as by a slow or stalled disk, so its \
-             work may be unfinished or have timed out; if it ends by itself, wait longer for it with \
-             {MORE_PATIENCE}"
+            "`{action}` stopped waiting while a thread was held up, as by a slow or stalled disk, \
+             so its work may be unfinished or have timed out; if it ends by itself, wait longer \
+             for it with {MORE_PATIENCE}"
         ),
         Shortfall::ConstantTraffic => format!(
-            "`{action}` stopped waiting for replies because the traffic did not end, so requests may \
-             have timed out; pause the workload, use shorter runs, or wait longer with {MORE_PATIENCE}"
+            "`{action}` stopped waiting for replies because the traffic did not end, so requests \
+             may have timed out; pause the workload, use shorter runs, or wait longer with \
+             {MORE_PATIENCE}"
         ),
         Shortfall::NoReply { server, waited } => format!(
-            "`{action}` stopped waiting for a reply from {server} to `{node}` after {}, so this and \
-             later requests may have timed out; if that server is only slow, wait longer for it with \
-             {MORE_PATIENCE}",
+            "`{action}` stopped waiting for a reply from {server} to `{node}` after {}, so this \
+             and later requests may have timed out; if that server is only slow, wait longer for \
+             it with {MORE_PATIENCE}",
             approximately(*waited)
         ),
         Shortfall::TooManyReplies { server, waited, .. } => format!(
@@ -87,9 +88,9 @@ pub(super) fn describe(shortfall: &Shortfall, node: &str, action: &str) -> Warni
              longer with {MORE_PATIENCE}"
         ),
         Shortfall::CoarseSteps { step, timer, .. } => format!(
-            "`{action}` took steps of {}, longer than a wait of {} in `{node}`, so fast timers lost \
-             ticks; if heartbeats or other work need each tick, use runs of at most 4,000 times their \
-             period, such as 1h for a period of 1s",
+            "`{action}` took steps of {}, longer than a wait of {} in `{node}`, so fast timers \
+             lost ticks; if heartbeats or other work need each tick, use runs of at most 4,000 \
+             times their period, such as 1h for a period of 1s",
             approximately(*step),
             approximately(*timer)
         ),
@@ -97,9 +98,9 @@ pub(super) fn describe(shortfall: &Shortfall, node: &str, action: &str) -> Warni
             program,
             crate_name,
         } => format!(
-            "in `{node}`, `{program}` contains the crate `{crate_name}`, which reads the processor's \
-             cycle counter and misses each skip; if the test depends on that time, use a clock that \
-             reads `Instant`, such as governor's `MonotonicClock`"
+            "in `{node}`, `{program}` contains the crate `{crate_name}`, which reads the \
+             processor's cycle counter and misses each skip; if the test depends on that time, use \
+             a clock that reads `Instant`, such as governor's `MonotonicClock`"
         ),
     };
 

@@ -121,7 +121,7 @@ impl<'a> Skip<'a> {
         // A node may crash during the skip, and the report must then have the band.
         let band = begin_band(&text, nodes);
         for node in nodes {
-            node.tell_owner(PeerEvent::FaultBand(&band));
+            node.notify_owner(PeerEvent::FaultBand(&band));
             node.escapes.lock().changed(Change::AllClocks);
         }
 
@@ -165,7 +165,7 @@ impl<'a> Skip<'a> {
         let unnoticed = PendingWarning::unless(WarningMessage::SkipNotRead(self.text), is_noticed);
         for node in self.nodes {
             node.note_change(&self.action);
-            node.tell_owner(PeerEvent::PendingWarning(unnoticed.clone()));
+            node.notify_owner(PeerEvent::PendingWarning(unnoticed.clone()));
         }
         Ok(FinishedSkip {
             band: self.band,

@@ -1,4 +1,7 @@
-//! Turns the events of a disk into the caveats, the notes and the timeline of a report.
+//! Turns the events of a disk into the warnings, the notes and the timeline of a report.
+//!
+//! When a fault begins, the reporter raises a warning that it has had no effect. It withdraws that
+//! warning when the disk reports an effect, so only an idle fault still has one at the end.
 
 use std::sync::Arc;
 
@@ -10,55 +13,55 @@ use peer_runtime::verdicts::fault_band::FaultBand;
 use peer_runtime::verdicts::owner::{PeerEvent, PeerOwner};
 use peer_runtime::verdicts::pending_warning::{PendingWarning, WarningMessage};
 
-const FULL: &str = "the disk is full";
+const DISK_IS_FULL: &str = "the disk is full";
 
 pub(super) struct Reporter {
     peer: String,
-    /// The peer's display name: its label if it has one, otherwise its name.
-    shown: String,
+    /// The peer's label if it has one, and otherwise its name.
+    display_name: String,
     owner: Arc<dyn PeerOwner>,
-    sync: Option<(SyncFault, FaultBand)>,
-    full: Option<FaultBand>,
-    off: Option<FaultBand>,
-    /// Warnings that a fault has had no effect. `no_sync` is withdrawn when the fault affects a
-    /// sync, `no_write` when a write is refused, `no_file` when a power loss finds a file, and
-    /// `no_tear` when a torn power loss finds an unsynced change.
-    no_sync: Option<PendingWarning>,
-    no_write: Option<PendingWarning>,
-    no_file: Option<PendingWarning>,
-    no_tear: Option<PendingWarning>,
+    sync_fault: Option<ActiveSyncFault>,
+    full_band: Option<FaultBand>,
+    power_off_band: Option<FaultBand>,
+    /// Withdrawn when the sync fault affects a sync.
+    no_sync_warning: Option<PendingWarning>,
+    /// Withdrawn when the full disk refuses a write.
+    no_write_warning: Option<PendingWarning>,
+    /// Withdrawn for good when any power loss finds a file. One warning covers all power losses,
+    /// because it is normal for some of them to happen before the peer has written anything.
+    no_file_warning: Option<PendingWarning>,
+    /// Withdrawn for good when any torn power loss finds an unsynced change.
+    no_tear_warning: Option<PendingWarning>,
+}
+
+struct ActiveSyncFault {
+    fault: SyncFault,
+    band: FaultBand,
 }
 
 impl Reporter {
     pub(super) fn new(peer: &NodeId, owner: Arc<dyn PeerOwner>) -> Self {
-        let (sync, full, off, no_sync, no_write, no_file, no_tear) = Default::default();
-        let (peer, shown) = (peer.name.to_string(), peer.display_name().to_owned());
         Self {
-            peer,
-            shown,
+            peer: peer.name.to_string(),
+            display_name: peer.display_name().to_owned(),
             owner,
-            sync,
-            full,
-            off,
-            no_sync,
-            no_write,
-            no_file,
-            no_tear,
+            sync_fault: None,
+            full_band: None,
+            power_off_band: None,
+            no_sync_warning: None,
+            no_write_warning: None,
+            no_file_warning: None,
+            no_tear_warning: None,
         }
     }
 
     pub(super) fn report(&mut self, event: Event) {
         let node = || self.peer.clone();
         match event {
-            Event::SyncFault(fault) => self.set_sync(fault),
-            Event::MetSync => drop(self.no_sync.take().inspect(PendingWarning::withdraw)),
-            Event::Full(is_full) => {
-                self.full.take().inspect(FaultBand::end);
-                self.full = is_full.then(|| self.begin(FULL));
-                self.no_write = is_full
-                    .then(|| self.raise(WarningMessage::NoWrite(format!("{}: {FULL}", self.peer))));
-            }
-            Event::RefusedWrite => drop(self.no_write.take().inspect(PendingWarning::withdraw)),
+            Event::SyncFault(fault) => self.set_sync_fault(fault),
+            Event::MetSync => withdraw(self.no_sync_warning.take()),
+            Event::Full(is_full) => self.set_full(is_full),
+            Event::RefusedWrite => withdraw(self.no_write_warning.take()),
             Event::Tearing => self.expect_tear(),
             Event::PowerOff {
                 summary,
@@ -66,81 +69,118 @@ impl Reporter {
                 has_torn,
                 had_files,
             } => {
-                self.off.take().inspect(FaultBand::end);
-                self.off = Some(self.begin(&format!("power loss ({summary})")));
+                end_band(self.power_off_band.take());
+                self.power_off_band = Some(self.begin_band(&format!("power loss ({summary})")));
+
                 if is_torn {
                     self.expect_tear();
                 }
-                self.no_tear
-                    .iter()
-                    .filter(|_| has_torn)
-                    .for_each(PendingWarning::withdraw);
-                // Keep one warning for all power losses, and withdraw it permanently once any power
-                // loss finds files in the directory. It is normal for some power losses to happen
-                // before the peer has written anything.
-                let no_file = self
-                    .no_file
-                    .take()
-                    .unwrap_or_else(|| self.raise(WarningMessage::NoFile(self.peer.clone())));
-                if had_files {
-                    no_file.withdraw();
+                if has_torn && let Some(warning) = &self.no_tear_warning {
+                    warning.withdraw();
                 }
-                self.no_file = Some(no_file);
+
+                self.expect_files();
+                if had_files && let Some(warning) = &self.no_file_warning {
+                    warning.withdraw();
+                }
             }
-            Event::PowerOn => drop(self.off.take().inspect(FaultBand::end)),
+            Event::PowerOn => end_band(self.power_off_band.take()),
             Event::SyncedOutside(path) => {
-                drop(self.raise(WarningMessage::FileOutside { node: node(), path }))
+                self.raise_warning(WarningMessage::FileOutside { node: node(), path });
             }
             Event::Exempt(path) => {
-                drop(self.raise(WarningMessage::ExemptFile { node: node(), path }))
+                self.raise_warning(WarningMessage::ExemptFile { node: node(), path });
             }
             Event::SparedPages(path) => {
-                drop(self.raise(WarningMessage::SparedPages { node: node(), path }))
+                self.raise_warning(WarningMessage::SparedPages { node: node(), path });
             }
             Event::Note(text) => self.owner.on_event(&self.peer, PeerEvent::Note(&text)),
         }
     }
 
-    fn set_sync(&mut self, fault: Option<SyncFault>) {
-        let before = self
-            .sync
-            .take()
-            .inspect(|(_, band)| band.end())
-            .map(|(fault, _)| fault);
-        let text = fault.map(|fault| match fault {
-            SyncFault::Hold => "syncs are held".to_owned(),
-            SyncFault::Delay(delay) => format!("syncs take {}", format_duration(delay)),
-            SyncFault::Fail => "syncs fail".to_owned(),
-            SyncFault::DropPages => "syncs fail and drop their pages".to_owned(),
-        });
-        self.sync = fault.zip(text.as_deref().map(|text| self.begin(text)));
-        // If this fault is already active, do not raise a second caveat for it.
-        if fault != before {
-            self.no_sync = text.map(|fault| {
-                self.raise(WarningMessage::NoSync {
-                    node: self.peer.clone(),
-                    fault,
-                })
-            });
+    /// Replaces the sync fault. The warning of an earlier fault that has met no sync stays raised.
+    fn set_sync_fault(&mut self, fault: Option<SyncFault>) {
+        let mut previous = None;
+        if let Some(active) = self.sync_fault.take() {
+            active.band.end();
+            previous = Some(active.fault);
+        }
+
+        let Some(fault) = fault else {
+            self.no_sync_warning = None;
+            return;
+        };
+        let text = describe(fault);
+        let band = self.begin_band(&text);
+        self.sync_fault = Some(ActiveSyncFault { fault, band });
+
+        // If this fault was already active, do not raise a second warning for it.
+        if previous != Some(fault) {
+            let message = WarningMessage::NoSync {
+                node: self.peer.clone(),
+                fault: text,
+            };
+            self.no_sync_warning = Some(self.raise_warning(message));
+        }
+    }
+
+    fn set_full(&mut self, is_full: bool) {
+        end_band(self.full_band.take());
+        self.no_write_warning = None;
+
+        if is_full {
+            self.full_band = Some(self.begin_band(DISK_IS_FULL));
+            let message = WarningMessage::NoWrite(format!("{}: {DISK_IS_FULL}", self.peer));
+            self.no_write_warning = Some(self.raise_warning(message));
         }
     }
 
     fn expect_tear(&mut self) {
-        if self.no_tear.is_none() {
-            self.no_tear = Some(self.raise(WarningMessage::NoTear(self.peer.clone())));
+        if self.no_tear_warning.is_none() {
+            let message = WarningMessage::NoTear(self.peer.clone());
+            self.no_tear_warning = Some(self.raise_warning(message));
         }
     }
 
-    fn raise(&self, doubt: WarningMessage) -> PendingWarning {
-        let caveat = PendingWarning::new(doubt);
-        self.owner
-            .on_event(&self.peer, PeerEvent::PendingWarning(caveat.clone()));
-        caveat
+    fn expect_files(&mut self) {
+        if self.no_file_warning.is_none() {
+            let message = WarningMessage::NoFile(self.peer.clone());
+            self.no_file_warning = Some(self.raise_warning(message));
+        }
     }
 
-    fn begin(&self, text: &str) -> FaultBand {
-        let band = FaultBand::begin(format!("{}: {text}", self.shown), vec![self.peer.clone()]);
+    fn raise_warning(&self, message: WarningMessage) -> PendingWarning {
+        let warning = PendingWarning::new(message);
+        self.owner
+            .on_event(&self.peer, PeerEvent::PendingWarning(warning.clone()));
+        warning
+    }
+
+    fn begin_band(&self, text: &str) -> FaultBand {
+        let text = format!("{}: {text}", self.display_name);
+        let band = FaultBand::begin(text, vec![self.peer.clone()]);
         self.owner.on_event(&self.peer, PeerEvent::FaultBand(&band));
         band
+    }
+}
+
+fn describe(fault: SyncFault) -> String {
+    match fault {
+        SyncFault::Hold => "syncs are held".to_owned(),
+        SyncFault::Delay(delay) => format!("syncs take {}", format_duration(delay)),
+        SyncFault::Fail => "syncs fail".to_owned(),
+        SyncFault::DropPages => "syncs fail and drop their pages".to_owned(),
+    }
+}
+
+fn withdraw(warning: Option<PendingWarning>) {
+    if let Some(warning) = warning {
+        warning.withdraw();
+    }
+}
+
+fn end_band(band: Option<FaultBand>) {
+    if let Some(band) = band {
+        band.end();
     }
 }

@@ -10,24 +10,34 @@ use crate::nemesis::file::parse;
 
 /// Checks that every history that loads can also be verified and saved again.
 pub fn histories(input: &[u8]) -> bool {
-    let is_of_model = history::<Registers<u64>>(input) | history::<KeyValue>(input);
-    is_of_model | history::<Set<u64>>(input) | history::<Log<u64>>(input) | history::<Lists>(input)
+    let accepted = [
+        check_history::<Registers<u64>>(input),
+        check_history::<KeyValue>(input),
+        check_history::<Set<u64>>(input),
+        check_history::<Log<u64>>(input),
+        check_history::<Lists>(input),
+    ];
+    accepted.contains(&true)
 }
 
-fn history<C: Checker>(input: &[u8]) -> bool {
-    let Ok(saved) = file::decode::<C>(input) else {
+/// Returns whether `input` is a history of the checker `C`. If so, asserts that saving and loading
+/// it does not change its verdict.
+fn check_history<C: Checker>(input: &[u8]) -> bool {
+    let Ok((operations, rules)) = file::decode::<C>(input) else {
         return false;
     };
-    let again = file::encode::<C>(&saved.0, saved.1)
+    let reloaded = file::encode::<C>(&operations, rules)
         .and_then(|bytes| file::decode::<C>(&bytes))
         .expect("a saved history");
-    let verdict = |saved| {
-        History::<C>::of(saved)
+
+    // Only memory limits the search, because a time limit could give two different verdicts.
+    let verdict = |(operations, rules)| {
+        History::<C>::from_operations(operations, rules)
             .time_limit(Duration::MAX)
             .memory_limit(1 << 20)
             .verdict()
     };
-    assert_eq!(verdict(saved), verdict(again));
+    assert_eq!(verdict((operations, rules)), verdict(reloaded));
     true
 }
 

@@ -10,29 +10,19 @@ use peer_switch::subnet::Subnet;
 /// Sends a frame from member 1. Checks that it never reaches member 3, which is cut off, and that
 /// member 2 receives it unchanged.
 pub fn packets(frame: &[u8]) -> bool {
-    let mut forwarder = Forwarder::new(Subnet(1), 0);
-    forwarder.members = [1, 2, 3].into();
-    let slow = Effect {
-        jitter: Some(Duration::from_secs(1)),
-        rate: Some(1),
-        ..Effect::default()
-    };
-    for (other, port, effect) in [(3, None, Effect::cut()), (2, Some(80), slow)] {
-        forwarder.inject(Rule {
-            sides: vec![[1].into(), [other].into()],
-            port,
-            effect,
-            ..Rule::default()
-        });
-    }
+    let mut forwarder = forwarder_with_faults();
     let mut transmit = |member, sent: &[u8]| {
-        assert!(member == 1 && Headers::of(sent).is_some() || member == 2 && sent == frame);
+        // Member 1 may get frames that the switch has made, which must be well-formed.
+        assert!((member == 1 && Headers::of(sent).is_some()) || (member == 2 && sent == frame));
         true
     };
+
     forwarder.receive(1, frame, Instant::now(), &mut transmit);
     let Some(headers) = Headers::of(frame) else {
         return false;
     };
+
+    // Reset the connection of the frame, send it again, and deliver all delayed frames.
     forwarder.reset(
         1,
         headers.source,
@@ -45,6 +35,30 @@ pub fn packets(frame: &[u8]) -> bool {
         forwarder.release(at, &mut transmit);
     }
     true
+}
+
+/// Creates a switch in which member 1 is cut off from member 3, and has a slow link to port 80 of
+/// member 2.
+fn forwarder_with_faults() -> Forwarder {
+    let mut forwarder = Forwarder::new(Subnet(1), 0);
+    forwarder.members = [1, 2, 3].into();
+
+    forwarder.inject(Rule {
+        sides: vec![[1].into(), [3].into()],
+        effect: Effect::cut(),
+        ..Rule::default()
+    });
+    forwarder.inject(Rule {
+        sides: vec![[1].into(), [2].into()],
+        port: Some(80),
+        effect: Effect {
+            jitter: Some(Duration::from_secs(1)),
+            rate: Some(1),
+            ..Effect::default()
+        },
+        ..Rule::default()
+    });
+    forwarder
 }
 
 /// Returns TCP segments addressed to member 2, to member 3, and to the broadcast address.

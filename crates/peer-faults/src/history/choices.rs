@@ -7,9 +7,9 @@ use rand::{Rng, SeedableRng};
 
 use super::keys::Keys;
 
-/// The default of `History::successes_per_key`. It is lower for transactions, whose reads return a
-/// key's whole past.
+/// The default of `History::successes_per_key`.
 const SUCCESSES_PER_KEY: usize = 60;
+/// The default for transactions is lower, because their reads return a key's whole past.
 const TRANSACTIONS_PER_KEY: usize = 20;
 
 pub(super) struct Choices {
@@ -22,15 +22,15 @@ pub(super) struct Choices {
 
 impl Choices {
     pub(super) fn new(has_transactions: bool) -> Self {
-        let keys = Keys::new(if has_transactions {
+        let successes_per_key = if has_transactions {
             TRANSACTIONS_PER_KEY
         } else {
             SUCCESSES_PER_KEY
-        });
+        };
         Self {
             generators: HashMap::new(),
             last_unique: 0,
-            keys,
+            keys: Keys::new(successes_per_key),
         }
     }
 
@@ -43,9 +43,11 @@ impl Choices {
         seed: impl FnOnce() -> u64,
     ) -> usize {
         let generator = self.generators.entry(client).or_insert_with(|| {
+            // Mix the seed first, so that neighbouring seeds do not share their clients' sequences.
             let mixed = Xoshiro256PlusPlus::seed_from_u64(seed()).next_u64();
             Xoshiro256PlusPlus::seed_from_u64(mixed ^ client as u64)
         });
+
         // Use only the raw output, because a new release of `rand` may change how ranges are
         // computed.
         (generator.next_u64() % count as u64) as usize

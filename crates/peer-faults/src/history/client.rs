@@ -13,14 +13,14 @@ use peer_history::{Checker, Outcome};
 use peer_runtime::verdicts::observation::{ErrorConsumerGuard, PollingCode};
 
 use super::keys;
-use super::log::SharedLog;
+use super::log::{ExtendedWait, SharedLog};
 use super::request_error::RequestError;
 
 /// A client pauses as after an error when this many of its requests in a row were aborted. Single
 /// aborts are normal.
-const ABORTS_IN_A_ROW: usize = 4;
+const ABORTS_BEFORE_PAUSE: usize = 4;
 /// How many bytes of an error are recorded.
-const ERROR_BYTES: usize = 300;
+const MAX_ERROR_BYTES: usize = 300;
 
 /// Records operations in a [`History`](super::History). This type sends no requests: it records the
 /// requests that your own client code sends.
@@ -31,11 +31,9 @@ const ERROR_BYTES: usize = 300;
 /// # use peer::history::{Client, Registers};
 /// # async fn put(node: &peer::Peer, key: &str, value: u64) -> std::io::Result<()> { Ok(()) }
 /// async fn write(client: &Client<Registers<u64>>, nodes: &peer::Nodes) {
-///     let (node, key, value) = (
-///         &nodes[client.random(nodes.len())],
-///         client.key(),
-///         client.unique(),
-///     );
+///     let node = &nodes[client.random(nodes.len())];
+///     let key = client.key();
+///     let value = client.unique();
 ///     client.write(&key, value, put(node, &key, value)).await;
 /// }
 /// ```
@@ -44,39 +42,44 @@ pub struct Client<C: Checker>(Arc<ClientState<C>>);
 struct ClientState<C: Checker> {
     log: SharedLog<C>,
     /// The number of the history, unique in this process. It is part of each generated key.
-    history: usize,
+    history_number: usize,
     rank: usize,
     timeout: Duration,
     /// Whether the client's operations belong to the final phase.
     is_final: bool,
-    had_error: AtomicBool,
+    /// Whether an error requires a longer pause before the client's next round.
+    needs_pause: AtomicBool,
     aborts_in_a_row: AtomicUsize,
 }
 
 impl<C: Checker> Client<C> {
-    pub(super) fn new(log: SharedLog<C>, history: usize, rank: usize, timeout: Duration) -> Self {
-        let (had_error, aborts_in_a_row) = Default::default();
+    pub(super) fn new(
+        log: SharedLog<C>,
+        history_number: usize,
+        rank: usize,
+        timeout: Duration,
+    ) -> Self {
         Self(Arc::new(ClientState {
             log,
-            history,
+            history_number,
             rank,
             timeout,
             is_final: false,
-            had_error,
-            aborts_in_a_row,
+            needs_pause: AtomicBool::new(false),
+            aborts_in_a_row: AtomicUsize::new(0),
         }))
     }
 
     /// Returns a client of the same rank for the final phase.
     pub(super) fn into_final(self, timeout: Duration) -> Self {
-        let (log, (had_error, aborts_in_a_row)) = (Arc::clone(&self.0.log), Default::default());
         Self(Arc::new(ClientState {
-            log,
+            log: Arc::clone(&self.0.log),
+            history_number: self.0.history_number,
+            rank: self.0.rank,
             timeout,
             is_final: true,
-            had_error,
-            aborts_in_a_row,
-            ..*self.0
+            needs_pause: AtomicBool::new(false),
+            aborts_in_a_row: AtomicUsize::new(0),
         }))
     }
 
@@ -92,12 +95,9 @@ impl<C: Checker> Client<C> {
     /// fault of a nemesis, half of the keys are old ones, until each old key has had its turn.
     pub fn key(&self) -> String {
         let log = &mut *self.0.log.lock();
-        let die = log.random(self.0.rank, keys::SIDES);
-        format!(
-            "k{}-{}",
-            self.0.history,
-            log.choices.keys.choose(log.successes, die)
-        )
+        let die = log.random(self.0.rank, keys::DIE_SIDES);
+        let number = log.choices.keys.choose(log.successes, die);
+        format!("k{}-{number}", self.0.history_number)
     }
 
     /// Returns a number that is unique among all clients of this history. The numbers start at 1.
@@ -155,66 +155,89 @@ impl<C: Checker> Client<C> {
         }
     }
 
+    /// Runs and records a request. `to_output` converts its reply into the checker's type.
     pub(super) async fn record<T, E: Into<RequestError>>(
         &self,
         key: &str,
         input: C::Input,
         request: impl Future<Output = Result<T, E>>,
-        output: impl FnOnce(&T) -> C::Output,
+        to_output: impl FnOnce(&T) -> C::Output,
     ) -> Option<T> {
-        let send = async { (self.invoke(key, input), self.reply(request).await) };
+        let send = async {
+            let invocation = self.invoke(key, input);
+            let reply = self.wait_for_reply(request).await;
+            (invocation, reply)
+        };
+        // The errors of the request go to the history, so they must not count as the test having
+        // noticed a crash.
         let (invocation, reply) = PollingCode::Library.run(send).await;
+
         match reply {
             Ok(Ok(reply)) => {
                 self.0.aborts_in_a_row.store(0, Ordering::Relaxed);
-                invocation.ok(output(&reply));
-                return Some(reply);
+                invocation.ok(to_output(&reply));
+                Some(reply)
             }
-            Ok(Err(error)) => match error.into() {
-                RequestError {
-                    is_aborted: true,
-                    why,
-                } => {
-                    let is_stuck = self.0.aborts_in_a_row.fetch_add(1, Ordering::Relaxed) + 1
-                        >= ABORTS_IN_A_ROW;
-                    invocation.error(Outcome::Fail, &why, is_stuck);
-                }
-                RequestError {
-                    is_aborted: false,
-                    why,
-                } => invocation.unknown(why),
-            },
-            Err(waited) => invocation.unknown(format_args!(
-                "no reply after {}",
-                timeouts::format_duration(waited)
-            )),
+            Ok(Err(error)) => {
+                self.record_error(invocation, error.into());
+                None
+            }
+            Err(waited) => {
+                let waited = timeouts::format_duration(waited);
+                invocation.unknown(format_args!("no reply after {waited}"));
+                None
+            }
         }
-        None
+    }
+
+    fn record_error(&self, invocation: Invocation<C>, error: RequestError) {
+        if !error.is_aborted {
+            invocation.unknown(error.why);
+            return;
+        }
+
+        let aborts_in_a_row = self.0.aborts_in_a_row.fetch_add(1, Ordering::Relaxed) + 1;
+        if aborts_in_a_row >= ABORTS_BEFORE_PAUSE {
+            self.request_pause();
+        }
+        invocation.end(Outcome::Fail(shorten_error(&error.why)));
     }
 
     /// Returns the result of `request`, or else for how long it has waited.
-    async fn reply<T>(&self, request: impl Future<Output = T>) -> Result<T, Duration> {
-        let (mut request, timeout) = (pin!(request), self.0.timeout);
-        let (mut waited, mut patience) = (Duration::ZERO, None);
+    ///
+    /// A schedule can make some clients wait beyond their time-out. Such a client asks the log
+    /// again after each time-out, because the schedule may have ended.
+    async fn wait_for_reply<T>(&self, request: impl Future<Output = T>) -> Result<T, Duration> {
+        let mut request = pin!(request);
+        let mut waited = Duration::ZERO;
+        let mut extension: Option<ExtendedWait> = None;
         loop {
-            // A patient client asks again after each time-out, because its schedule may have ended.
-            let time = patience
-                .as_ref()
-                .map_or(timeout, |(left, _)| timeout.min(*left));
-            if let Some(reply) =
-                io_thread::within(Deadline::after_unless_debugging(time), &mut request).await
-            {
+            let limit = match &extension {
+                Some(extension) => self.0.timeout.min(extension.remaining),
+                None => self.0.timeout,
+            };
+            let deadline = Deadline::after_unless_debugging(limit);
+            if let Some(reply) = io_thread::within(deadline, &mut request).await {
                 return Ok(reply);
             }
-            drop(patience);
-            waited += time;
-            patience = Some(self.0.log.lock().patience_after(waited).ok_or(waited)?);
+            waited += limit;
+
+            // Only some requests may wait longer, so give up this one's place before asking again.
+            drop(extension);
+            extension = self.0.log.lock().extend_wait(waited);
+            if extension.is_none() {
+                return Err(waited);
+            }
         }
     }
 
-    /// Returns whether an operation has ended without success since the last call of this method.
-    pub(super) fn take_error(&self) -> bool {
-        self.0.had_error.swap(false, Ordering::Relaxed)
+    fn request_pause(&self) {
+        self.0.needs_pause.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether an error since the last call of this method requires a longer pause.
+    pub(super) fn take_pause_request(&self) -> bool {
+        self.0.needs_pause.swap(false, Ordering::Relaxed)
     }
 }
 
@@ -252,6 +275,7 @@ impl<C: Checker> fmt::Debug for Client<C> {
 #[must_use = "the outcome is unknown unless `ok` or `fail` is called"]
 pub struct Invocation<C: Checker> {
     client: Client<C>,
+    /// The index of the operation in the log.
     index: usize,
     /// Records that the request's errors go to the history and not to the test. The test never sees
     /// these errors, so they do not count as the test having noticed a crash.
@@ -261,33 +285,30 @@ pub struct Invocation<C: Checker> {
 impl<C: Checker> Invocation<C> {
     /// Records that the operation took effect, with this reply.
     pub fn ok(self, output: C::Output) {
-        self.client
-            .0
-            .log
-            .lock()
-            .end(self.index, Outcome::Ok(output));
+        self.end(Outcome::Ok(output));
     }
 
     /// Records that the operation has not taken effect, and never will.
     pub fn fail(self, why: impl Display) {
-        self.error(Outcome::Fail, &why.to_string(), true);
+        let why = shorten_error(&why.to_string());
+        self.client.request_pause();
+        self.end(Outcome::Fail(why));
     }
 
     /// Records that the operation may have taken effect, or may do so later.
     pub fn unknown(self, why: impl Display) {
-        self.error(Outcome::Unknown, &why.to_string(), true);
+        let why = shorten_error(&why.to_string());
+        self.client.request_pause();
+        self.end(Outcome::Unknown(why));
     }
 
-    fn error(self, outcome: fn(String) -> Outcome<C::Output>, why: &str, needs_pause: bool) {
-        let why = truncate::prefix(why.lines().next().unwrap_or_default(), ERROR_BYTES);
-        self.client
-            .0
-            .had_error
-            .fetch_or(needs_pause, Ordering::Relaxed);
-        self.client
-            .0
-            .log
-            .lock()
-            .end(self.index, outcome(why.to_owned()));
+    fn end(self, outcome: Outcome<C::Output>) {
+        self.client.0.log.lock().end(self.index, outcome);
     }
+}
+
+/// Returns the part of an error that a history records: the beginning of its first line.
+fn shorten_error(error: &str) -> String {
+    let first_line = error.lines().next().unwrap_or_default();
+    truncate::prefix(first_line, MAX_ERROR_BYTES).to_owned()
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::panic::Location;
+use std::time::Duration;
 
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{self, Deadline};
@@ -12,11 +13,17 @@ use peer_runtime::verdicts::observation::PollingCode;
 
 use super::client::Client;
 use super::handle::History;
-use super::recording::scaled;
-use super::workload::AFTER_ERROR;
+use super::recording::scale_limit;
+use super::workload::PAUSE_AFTER_ERROR;
 
 /// How often the time-out of a final read doubles at most.
-const DOUBLINGS: u32 = 4;
+const MAX_TIMEOUT_DOUBLINGS: u32 = 4;
+
+/// A client has not been able to read a key.
+struct ReadFailure {
+    rank: usize,
+    message: String,
+}
 
 impl<C: Checker> History<C> {
     /// Heals all faults of the test, and then reads each key of the history through each of `count`
@@ -74,155 +81,198 @@ impl<C: Checker> History<C> {
         read: impl AsyncFn(Client<C>, &str, &mut S) -> T,
     ) -> impl Future<Output = Result> {
         let caller = Location::caller();
-        let error = |kind, what: String| Error::new(kind, "the final phase", what);
-        let phase = async move {
-            if count == 0 {
-                return Err(error(
-                    DetailedKind::BadOption,
-                    "it needs at least one client".to_owned(),
-                ));
-            }
-            let heal = self.log.lock().owner.as_ref().map(|owner| owner.heal);
-            if let Some(heal) = heal {
-                heal().await?;
-            }
-            let (mut states, since): (Vec<S>, _) = (
-                (0..count).map(state).collect(),
-                self.log.lock().operations.len(),
-            );
-            let timed_out = |why| {
-                error(DetailedKind::Timeout, why)
-                    .hint("if the cluster needs more time, raise `History::recovery`")
-            };
-            self.read_everywhere(&self.keys(), &mut states, &read)
-                .await
-                .map_err(timed_out)?;
-            // Concurrent reads may differ because an operation with an unknown outcome took effect
-            // between them. Only later reads tell that from replicas that have diverged.
-            self.read_everywhere(&self.disputed_keys(since), &mut states, &read)
-                .await
-                .map_err(timed_out)
-        };
+        let phase = self.run_final_phase(count, state, read);
         async move {
-            PollingCode::Library
-                .run(phase)
-                .await
-                .map_err(|error| Failure::from(error).located(caller))
+            let result = PollingCode::Library.run(phase).await;
+            result.map_err(|error| Failure::from(error).located(caller))
         }
+    }
+
+    async fn run_final_phase<S, T>(
+        &self,
+        client_count: usize,
+        create_state: impl FnMut(usize) -> S,
+        read: impl AsyncFn(Client<C>, &str, &mut S) -> T,
+    ) -> Result<(), Error> {
+        if client_count == 0 {
+            let what = "it needs at least one client";
+            return Err(final_phase_error(DetailedKind::BadOption, what));
+        }
+
+        let heal = self.log.lock().owner.as_ref().map(|owner| owner.heal);
+        if let Some(heal) = heal {
+            heal().await?;
+        }
+
+        let mut states: Vec<S> = (0..client_count).map(create_state).collect();
+        let first_final_index = self.log.lock().operations.len();
+        let keys = self.all_keys();
+        self.read_with_all_clients(&keys, &mut states, &read)
+            .await?;
+
+        // Concurrent reads may differ because an operation with an unknown outcome took effect
+        // between them. Only later reads distinguish that from replicas that have diverged.
+        let keys = self.disputed_keys(first_final_index);
+        self.read_with_all_clients(&keys, &mut states, &read).await
     }
 
     /// Returns the keys of all operations, in the order of their first use.
-    fn keys(&self) -> Vec<String> {
-        let (log, mut seen) = (self.log.lock(), HashSet::new());
-        log.operations
-            .iter()
-            .flat_map(C::keys)
-            .filter(|key| seen.insert(*key))
-            .map(str::to_owned)
-            .collect()
+    fn all_keys(&self) -> Vec<String> {
+        let log = self.log.lock();
+        let mut seen = HashSet::new();
+        let mut keys = Vec::new();
+        for key in log.operations.iter().flat_map(C::keys) {
+            let is_new = seen.insert(key);
+            if is_new {
+                keys.push(key.to_owned());
+            }
+        }
+        keys
     }
 
-    /// Returns the keys whose reads have different replies, or lack a part of an unknown
-    /// transaction, among the operations from the index `since` on.
-    fn disputed_keys(&self, since: usize) -> Vec<String> {
-        let (log, mut replies, mut disputed) = (self.log.lock(), HashMap::new(), BTreeSet::new());
-        for (read, reply) in log.operations[since..]
-            .iter()
-            .filter_map(|read| Some((read, read.output()?)))
-        {
-            disputed.extend(
-                C::keys(read)
-                    .into_iter()
-                    .filter(|key| *replies.entry(*key).or_insert(reply) != reply),
-            );
+    /// Returns the keys whose final reads have different replies, or lack a part of an unknown
+    /// transaction. The final reads begin at `first_final_index` in the log.
+    fn disputed_keys(&self, first_final_index: usize) -> Vec<String> {
+        let log = self.log.lock();
+        let (workload, final_reads) = log.operations.split_at(first_final_index);
+
+        let mut first_replies = HashMap::new();
+        let mut disputed = BTreeSet::new();
+        for read in final_reads {
+            let Some(reply) = read.output() else {
+                continue;
+            };
+            for key in C::keys(read) {
+                let first_reply = *first_replies.entry(key).or_insert(reply);
+                if first_reply != reply {
+                    disputed.insert(key);
+                }
+            }
         }
-        disputed.extend(C::keys_of_missing_parts(
-            &log.operations[..since],
-            &log.operations[since..],
-        ));
+
+        disputed.extend(C::keys_of_missing_parts(workload, final_reads));
         disputed.into_iter().map(str::to_owned).collect()
     }
 
     /// Reads the keys through all clients at once. The error has a line for each client that could
     /// not read a key.
-    async fn read_everywhere<S, T>(
+    async fn read_with_all_clients<S, T>(
         &self,
         keys: &[String],
         states: &mut [S],
         read: &impl AsyncFn(Client<C>, &str, &mut S) -> T,
-    ) -> Result<(), String> {
-        let (mut clients, mut problems) = (Vec::new(), Vec::new());
+    ) -> Result<(), Error> {
+        let mut clients = Vec::new();
         for (rank, state) in states.iter_mut().enumerate() {
-            clients.push(Box::pin(self.read_all(rank, keys, state, read)));
+            clients.push(Box::pin(self.read_with_client(rank, keys, state, read)));
         }
+
+        let mut failures = Vec::new();
         while let Some(result) = io_thread::next_completed(&mut clients).await {
-            problems.extend(result.err());
+            if let Err(failure) = result {
+                failures.push(failure);
+            }
         }
-        problems.sort();
-        let lines: Vec<String> = problems
-            .into_iter()
-            .map(|(rank, why)| format!("client {rank} {why}"))
+        if failures.is_empty() {
+            return Ok(());
+        }
+
+        failures.sort_by_key(|failure| failure.rank);
+        let lines: Vec<String> = failures
+            .iter()
+            .map(|failure| format!("client {} {}", failure.rank, failure.message))
             .collect();
-        if lines.is_empty() {
-            Ok(())
-        } else {
-            Err(lines.join("\n"))
-        }
+        Err(final_phase_error(DetailedKind::Timeout, lines.join("\n"))
+            .hint("if the cluster needs more time, raise `History::recovery`"))
     }
 
-    /// Reads all keys through one client. The error has the client's rank, and says which key it
-    /// could not read.
-    async fn read_all<S, T>(
+    /// Reads all keys through one client. Stops at the first key that it cannot read in time.
+    async fn read_with_client<S, T>(
         &self,
         rank: usize,
         keys: &[String],
         state: &mut S,
         read: &impl AsyncFn(Client<C>, &str, &mut S) -> T,
-    ) -> Result<(), (usize, String)> {
+    ) -> Result<(), ReadFailure> {
         for key in keys {
-            let since = self.log.lock().operations.len();
-            let is_read = |operation: &&Op<C>| {
-                operation.client == rank
-                    && C::observes(&operation.input)
-                    && C::keys(operation).contains(&key.as_str())
+            let attempts = ReadAttempts {
+                rank,
+                key,
+                first_index: self.log.lock().operations.len(),
             };
-            let attempts = async {
+            let read_until_success = async {
                 for attempt in 0.. {
-                    let timeout = self.timeout.saturating_mul(1 << DOUBLINGS.min(attempt));
+                    let factor = 1 << MAX_TIMEOUT_DOUBLINGS.min(attempt);
+                    let timeout = self.timeout.saturating_mul(factor);
                     read(self.client(rank).into_final(timeout), key, state).await;
-                    if self.log.lock().operations[since..]
-                        .iter()
-                        .filter(is_read)
-                        .any(Op::<C>::is_ok)
-                    {
+
+                    if attempts.has_succeeded(self) {
                         break;
                     }
-                    io_thread::sleep(AFTER_ERROR).await;
+                    io_thread::sleep(PAUSE_AFTER_ERROR).await;
                 }
             };
-            let limit = scaled(self.recovery);
-            if io_thread::within(Deadline::after(limit), attempts)
-                .await
-                .is_none()
-            {
-                let log = self.log.lock();
-                let reads = || log.operations[since..].iter().filter(is_read);
-                let last = reads()
-                    .rfind(|operation| operation.is_error())
-                    .or_else(|| reads().next_back());
-                let why = match last.map(peer_history::in_full::<C>) {
-                    Some(last) => format!("the last attempt: {last}"),
-                    None => "it recorded no read of that key".to_owned(),
-                };
-                return Err((
-                    rank,
-                    format!(
-                        "could not read the key {key:?} within {}; {why}",
-                        timeouts::format_duration(limit)
-                    ),
-                ));
+
+            let limit = scale_limit(self.recovery);
+            let finished = io_thread::within(Deadline::after(limit), read_until_success).await;
+            if finished.is_none() {
+                return Err(attempts.describe_failure(self, limit));
             }
         }
         Ok(())
     }
+}
+
+/// Identifies the attempts of one client to read one key. Only the log shows their outcome, because
+/// the user's function may return anything.
+struct ReadAttempts<'a> {
+    rank: usize,
+    key: &'a str,
+    /// The length of the log before the first attempt.
+    first_index: usize,
+}
+
+impl ReadAttempts<'_> {
+    fn in_log<'a, C: Checker>(
+        &'a self,
+        operations: &'a [Op<C>],
+    ) -> impl DoubleEndedIterator<Item = &'a Op<C>> {
+        operations[self.first_index..].iter().filter(|operation| {
+            operation.client == self.rank
+                && C::observes(&operation.input)
+                && C::keys(operation).contains(&self.key)
+        })
+    }
+
+    fn has_succeeded<C: Checker>(&self, history: &History<C>) -> bool {
+        let log = history.log.lock();
+        self.in_log::<C>(&log.operations).any(Op::<C>::is_ok)
+    }
+
+    fn describe_failure<C: Checker>(&self, history: &History<C>, limit: Duration) -> ReadFailure {
+        let log = history.log.lock();
+        let attempts = || self.in_log::<C>(&log.operations);
+
+        // Prefer an attempt with an error, because the time limit may have cut the last one short.
+        let last_attempt = attempts()
+            .rfind(|operation| operation.is_error())
+            .or_else(|| attempts().next_back());
+        let why = match last_attempt {
+            Some(attempt) => format!("the last attempt: {}", peer_history::in_full::<C>(attempt)),
+            None => "it recorded no read of that key".to_owned(),
+        };
+
+        let limit = timeouts::format_duration(limit);
+        ReadFailure {
+            rank: self.rank,
+            message: format!(
+                "could not read the key {:?} within {limit}; {why}",
+                self.key
+            ),
+        }
+    }
+}
+
+fn final_phase_error(kind: DetailedKind, what: impl Into<String>) -> Error {
+    Error::new(kind, "the final phase", what)
 }

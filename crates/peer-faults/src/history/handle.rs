@@ -19,9 +19,9 @@ use super::client::Client;
 use super::log::{HistoryOwner, OperationLog, SharedLog};
 use super::recording::{self, Recording};
 
-const TIMEOUT: Duration = Duration::from_secs(1);
-const INTERVAL: Duration = Duration::from_millis(10);
-const RECOVERY: Duration = Duration::from_secs(30);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(1);
+const DEFAULT_INTERVAL: Duration = Duration::from_millis(10);
+const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 
 /// A callback that receives each new history, on the thread that creates the history. It returns
 /// the test that the thread belongs to.
@@ -54,7 +54,9 @@ pub(crate) fn observe(observer: Observer) {
 /// # async fn test(nodes: Nodes) -> peer::Result {
 /// let history = History::<Registers<u64>>::new().timeout(Duration::from_millis(500));
 /// let workload = history.clients(nodes.len(), async |client| {
-///     let (node, key, value) = (&nodes[client.rank()], client.key(), client.unique());
+///     let node = &nodes[client.rank()];
+///     let key = client.key();
+///     let value = client.unique();
 ///     client.read(&key, get(node, &key)).await;
 ///     client.write(&key, value, put(node, &key, value)).await;
 /// });
@@ -67,6 +69,7 @@ pub(crate) fn observe(observer: Observer) {
 #[must_use]
 pub struct History<C: Checker> {
     pub(super) log: SharedLog<C>,
+    /// The number of this history, unique in this process.
     number: usize,
     pub(super) timeout: Duration,
     pub(super) interval: Duration,
@@ -78,30 +81,31 @@ pub struct History<C: Checker> {
 impl<C: Checker> History<C> {
     /// Creates an empty history.
     pub fn new() -> Self {
-        Self::of((Vec::new(), C::Rules::default()))
+        Self::from_operations(Vec::new(), C::Rules::default())
     }
 
-    pub(crate) fn of((operations, rules): (Vec<Op<C>>, C::Rules)) -> Self {
-        static CREATED: AtomicUsize = AtomicUsize::new(0);
+    pub(crate) fn from_operations(operations: Vec<Op<C>>, rules: C::Rules) -> Self {
+        static NEXT_NUMBER: AtomicUsize = AtomicUsize::new(0);
+
         let is_new = operations.is_empty();
         let log = Arc::new(Mutex::new(OperationLog::new(operations, rules)));
-        if let Some(owner) = OBSERVER
-            .get()
-            .and_then(|observer| observer(log.clone()))
-            .filter(|_| is_new)
-        {
-            let mut log = log.lock();
-            log.offset = log.since - owner.since;
-            log.owner = Some(owner);
+
+        // The observer receives a loaded history too, but only a new one gets an owner.
+        if let Some(observer) = OBSERVER.get() {
+            let owner = observer(log.clone());
+            if is_new && let Some(owner) = owner {
+                log.lock().set_owner(owner);
+            }
         }
-        let number = CREATED.fetch_add(1, Ordering::Relaxed);
+
+        let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
         let limits = log.lock().limits;
         Self {
             log,
             number,
-            timeout: TIMEOUT,
-            interval: INTERVAL,
-            recovery: RECOVERY,
+            timeout: DEFAULT_TIMEOUT,
+            interval: DEFAULT_INTERVAL,
+            recovery: DEFAULT_RECOVERY,
             rules,
             limits,
         }
@@ -172,31 +176,33 @@ impl<C: Checker> History<C> {
     /// Fails if the [`Verdict`] is not `Valid`. The error contains the verdict's explanation.
     #[track_caller]
     pub fn check(&self) -> impl Future<Output = Result> + Send + use<C> {
-        let (history, caller) = (self.clone(), Location::caller());
+        let history = self.clone();
+        let caller = Location::caller();
         async move {
-            let (sender, verdict) = oneshot::channel();
-            // The test may have timed out, and dropped the receiver.
+            let (sender, receiver) = oneshot::channel();
             threads::spawn("peer-check", move || {
-                drop(sender.send(catch_unwind(AssertUnwindSafe(|| history.verdict()))))
+                let verdict = catch_unwind(AssertUnwindSafe(|| history.verdict()));
+                // The test may have timed out, and dropped the receiver.
+                let _ = sender.send(verdict);
             })?;
-            let verdict = verdict.await?.unwrap_or_else(|panic| resume_unwind(panic));
-            verdict
-                .into_problem()
-                .map_or(Ok(()), |why| Err(Failure::from(why).located(caller)))
+
+            // If the user's model has panicked, the test panics in the same way.
+            let verdict = receiver.await?.unwrap_or_else(|panic| resume_unwind(panic));
+            match verdict.into_problem() {
+                Some(why) => Err(Failure::from(why).located(caller)),
+                None => Ok(()),
+            }
         }
     }
 
     /// Checks the operations recorded so far, on the calling thread.
     #[must_use]
     pub fn verdict(&self) -> Verdict {
-        recording::check(
-            &self.log,
-            self.rules,
-            Limits {
-                time: recording::scaled(self.limits.time),
-                ..self.limits
-            },
-        )
+        let limits = Limits {
+            time: recording::scale_limit(self.limits.time),
+            ..self.limits
+        };
+        recording::check(&self.log, self.rules, limits)
     }
 
     /// Checks the operations recorded so far with your own `rules` instead of those of `C`, on the
@@ -212,10 +218,13 @@ impl<C: Checker> History<C> {
         rules: impl FnOnce(&[Operation<C::Input, C::Output>]) -> Result<(), Counterexample>,
     ) -> Result {
         self.log.lock().begin_check();
-        let (operations, offset) = (self.operations(), { self.log.lock().offset });
+        let operations = self.operations();
+        let offset = self.log.lock().offset;
+
         let checked = peer_history::decide_with::<C>(&operations, rules(&operations), offset);
         let problem = checked.verdict.clone().into_problem();
         self.log.lock().end_check(checked);
+
         match problem {
             Some(why) => Err(Failure::from(why).located(Location::caller())),
             None => Ok(()),
@@ -235,7 +244,7 @@ impl<C: Checker> History<C> {
         let bytes = file::encode::<C>(&self.log.lock().operations, self.rules);
         bytes
             .and_then(|bytes| fs::write(&path, bytes))
-            .map_err(|error| named("save", path.as_ref(), &error))
+            .map_err(|error| file_error("save", path.as_ref(), &error))
     }
 
     /// Reads a saved history, to check it again.
@@ -243,10 +252,10 @@ impl<C: Checker> History<C> {
     /// # Errors
     /// The file cannot be read, is damaged, or has the operations of another checker.
     pub fn load(path: impl AsRef<Path>) -> io::Result<Self> {
-        let operations = fs::read(&path).and_then(|bytes| file::decode::<C>(&bytes));
-        operations
-            .map(Self::of)
-            .map_err(|error| named("load", path.as_ref(), &error))
+        let (operations, rules) = fs::read(&path)
+            .and_then(|bytes| file::decode::<C>(&bytes))
+            .map_err(|error| file_error("load", path.as_ref(), &error))?;
+        Ok(Self::from_operations(operations, rules))
     }
 }
 
@@ -270,7 +279,7 @@ where
     }
 }
 
-fn named(verb: &str, path: &Path, error: &io::Error) -> io::Error {
+fn file_error(verb: &str, path: &Path, error: &io::Error) -> io::Error {
     io::Error::new(
         error.kind(),
         format!("cannot {verb} the history `{}`: {error}", path.display()),

@@ -14,7 +14,7 @@ use peer_runtime::verdicts::pending_warning::{PendingWarning, WarningMessage};
 
 use super::choices::Choices;
 
-const LIMITS: Limits = Limits {
+const DEFAULT_LIMITS: Limits = Limits {
     time: Duration::from_secs(20),
     bytes: 512 << 20,
     is_cut_short: false,
@@ -32,7 +32,9 @@ pub(crate) struct Manner {
 
 /// The scope that a history belongs to.
 pub(crate) struct HistoryOwner {
+    /// When the scope began.
     pub(crate) since: Instant,
+    /// Counts the operations in progress, whose errors do not reach the test.
     pub(crate) consumers: Arc<ErrorConsumers>,
     pub(crate) incidents: Arc<Incidents>,
     /// Returns the seed for the random choices of this history's clients.
@@ -43,14 +45,23 @@ pub(crate) struct HistoryOwner {
 
 pub(crate) type Healing = Pin<Box<dyn Future<Output = Result<(), Error>> + Send>>;
 
+/// The permission for one request to wait beyond its time-out.
+pub(super) struct ExtendedWait {
+    /// For how much longer the request may wait.
+    pub(super) remaining: Duration,
+    _counted: Arc<()>,
+}
+
 pub(super) struct OperationLog<C: Checker> {
-    pub(super) since: Instant,
-    /// The time from the start of the test to `since`. Reports add this offset to the time of each
-    /// operation, to match the test's timeline.
+    /// The times of the operations count from this moment.
+    created_at: Instant,
+    /// The time from the start of the test to `created_at`. Reports add this offset to the time of
+    /// each operation, to match the test's timeline.
     pub(super) offset: Duration,
     /// The time of the last event.
-    latest: Duration,
+    last_timestamp: Duration,
     pub(super) operations: Vec<Op<C>>,
+    /// How many of the operations have succeeded.
     pub(super) successes: usize,
     /// For each client, when its last successful operation began.
     last_successes: HashMap<usize, Duration>,
@@ -59,8 +70,8 @@ pub(super) struct OperationLog<C: Checker> {
     /// they run.
     pub(super) workload: Weak<usize>,
     pub(super) manner: Manner,
-    /// Each request that has outlasted its time-out holds a clone.
-    patient: Arc<()>,
+    /// Each [`ExtendedWait`] holds a clone, so the reference count says how many there are.
+    extended_waits: Arc<()>,
     /// The options that were set or checked last. A bundle saves the history with them.
     pub(super) rules: C::Rules,
     /// The limits that were set last. They apply to the checks that the test itself does not call.
@@ -78,8 +89,8 @@ pub(super) struct OperationLog<C: Checker> {
 struct Warnings {
     /// Present while some operations have not been checked.
     unchecked: Option<PendingWarning>,
-    /// The doubts of the last check.
-    of_check: Vec<PendingWarning>,
+    /// What the last check could not cover.
+    coverage_gaps: Vec<PendingWarning>,
     /// The clients that have not recovered, by rank.
     silent: HashMap<usize, PendingWarning>,
 }
@@ -88,43 +99,43 @@ pub(super) type SharedLog<C> = Arc<Mutex<OperationLog<C>>>;
 
 impl<C: Checker> OperationLog<C> {
     pub(super) fn new(operations: Vec<Op<C>>, rules: C::Rules) -> Self {
+        let last_end = operations.iter().map(|operation| operation.end).max();
         Self {
-            since: Instant::now(),
+            created_at: Instant::now(),
             offset: Duration::ZERO,
-            latest: operations
-                .iter()
-                .map(|operation| operation.end)
-                .max()
-                .unwrap_or_default(),
+            last_timestamp: last_end.unwrap_or_default(),
             operations,
             successes: 0,
             last_successes: HashMap::new(),
             choices: Choices::new(C::SPANS_KEYS),
             workload: Weak::new(),
             manner: Manner::default(),
-            patient: Arc::default(),
+            extended_waits: Arc::default(),
             rules,
-            limits: LIMITS,
+            limits: DEFAULT_LIMITS,
             checked: None,
             owner: None,
             warnings: Warnings::default(),
         }
     }
 
-    /// Returns the timestamp for a new event. Timestamps increase strictly, even with a coarse
-    /// clock.
-    fn now(&mut self) -> Duration {
-        self.latest = self
-            .since
-            .elapsed()
-            .max(self.latest + Duration::from_nanos(1));
-        self.latest
+    pub(super) fn set_owner(&mut self, owner: HistoryOwner) {
+        self.offset = self.created_at - owner.since;
+        self.owner = Some(owner);
     }
 
-    fn raise(&self, doubt: WarningMessage) -> Option<PendingWarning> {
-        self.owner
-            .as_ref()
-            .map(|owner| owner.incidents.raise_warning(doubt))
+    /// Returns the timestamp for a new event. Timestamps increase strictly, even with a coarse
+    /// clock.
+    fn next_timestamp(&mut self) -> Duration {
+        let earliest = self.last_timestamp + Duration::from_nanos(1);
+        self.last_timestamp = self.created_at.elapsed().max(earliest);
+        self.last_timestamp
+    }
+
+    /// Returns `None` if the history has no owner that could get the warning.
+    fn raise_warning(&self, message: WarningMessage) -> Option<PendingWarning> {
+        let owner = self.owner.as_ref()?;
+        Some(owner.incidents.raise_warning(message))
     }
 
     /// Records the start of an operation, and returns the operation's index.
@@ -136,47 +147,60 @@ impl<C: Checker> OperationLog<C> {
         is_final: bool,
     ) -> usize {
         if self.warnings.unchecked.is_none() {
-            self.warnings.unchecked = self.raise(WarningMessage::UncheckedHistory {
+            self.warnings.unchecked = self.raise_warning(WarningMessage::UncheckedHistory {
                 was_checked_before: self.checked.is_some(),
             });
         }
-        let mut operation = Operation::begun(client, key, input, self.now());
+
+        let mut operation = Operation::begun(client, key, input, self.next_timestamp());
         operation.is_final = is_final;
         self.operations.push(operation);
         self.operations.len() - 1
     }
 
     pub(super) fn end(&mut self, index: usize, outcome: Outcome<C::Output>) {
-        let end = self.now();
+        let end = self.next_timestamp();
         let operation = &mut self.operations[index];
-        (operation.end, operation.outcome) = (end, outcome);
-        if operation.is_ok() {
-            self.successes += 1;
-            let last = self.last_successes.entry(operation.client).or_default();
-            *last = operation.begin.max(*last);
-            self.warnings
-                .silent
-                .remove(&operation.client)
-                .inspect(PendingWarning::withdraw);
+        operation.end = end;
+        operation.outcome = outcome;
+        if !operation.is_ok() {
+            return;
+        }
+
+        self.successes += 1;
+        let last_success = self.last_successes.entry(operation.client).or_default();
+        *last_success = operation.begin.max(*last_success);
+        if let Some(warning) = self.warnings.silent.remove(&operation.client) {
+            warning.withdraw();
         }
     }
 
     /// Returns a random number below `count`, from the sequence of this client.
     pub(super) fn random(&mut self, client: usize, count: usize) -> usize {
-        self.choices.random(client, count, || {
-            self.owner.as_ref().map_or(0, |owner| (owner.seed)())
-        })
+        let seed = || self.owner.as_ref().map_or(0, |owner| (owner.seed)());
+        self.choices.random(client, count, seed)
     }
 
-    /// Returns for how much longer a request may wait, although it has exceeded its time-out. It
-    /// must hold the `Arc` meanwhile.
-    pub(super) fn patience_after(&self, waited: Duration) -> Option<(Duration, Arc<()>)> {
-        let (limit, has_room) = (
-            self.manner.patience?,
-            Arc::strong_count(&self.patient) <= *self.workload.upgrade()? / 2,
-        );
-        (has_room && !waited.is_zero() && waited < limit)
-            .then(|| (limit - waited, Arc::clone(&self.patient)))
+    /// Lets a request wait longer, although it has exceeded its time-out. That requires a schedule
+    /// with a patience above `waited`, and that less than half of the clients are doing the same.
+    pub(super) fn extend_wait(&self, waited: Duration) -> Option<ExtendedWait> {
+        let patience = self.manner.patience?;
+        let client_count = *self.workload.upgrade()?;
+
+        // The log has one reference itself.
+        let other_extended_waits = Arc::strong_count(&self.extended_waits) - 1;
+        if other_extended_waits >= client_count / 2 {
+            return None;
+        }
+        // With a time-out of zero, `waited` would never reach the patience.
+        if waited.is_zero() || waited >= patience {
+            return None;
+        }
+
+        Some(ExtendedWait {
+            remaining: patience - waited,
+            _counted: Arc::clone(&self.extended_waits),
+        })
     }
 
     pub(super) fn is_unchecked(&self) -> bool {
@@ -186,55 +210,58 @@ impl<C: Checker> OperationLog<C> {
     /// Withdraws the warning about unchecked operations, because a check is about to cover all
     /// operations so far.
     pub(super) fn begin_check(&mut self) {
-        self.warnings
-            .unchecked
-            .take()
-            .inspect(PendingWarning::withdraw);
+        if let Some(warning) = self.warnings.unchecked.take() {
+            warning.withdraw();
+        }
     }
 
+    /// Stores the result of a check. Its warnings replace those of the previous check.
     pub(super) fn end_check(&mut self, checked: Checked) {
-        self.warnings
-            .of_check
-            .iter()
-            .for_each(PendingWarning::withdraw);
-        let doubts = checked
-            .coverage_gaps
-            .iter()
-            .map(|doubt| WarningMessage::InHistory(doubt.to_string()));
-        self.warnings.of_check = doubts.filter_map(|doubt| self.raise(doubt)).collect();
+        for warning in self.warnings.coverage_gaps.drain(..) {
+            warning.withdraw();
+        }
+        for gap in &checked.coverage_gaps {
+            if let Some(warning) = self.raise_warning(WarningMessage::InHistory(gap.to_string())) {
+                self.warnings.coverage_gaps.push(warning);
+            }
+        }
+
         self.checked = Some(checked);
     }
 
     /// Returns the clients of the running workload that have no successful operation that began
     /// after `since`.
     pub(super) fn silent_clients(&self, since: Instant) -> Vec<usize> {
-        let since = since.saturating_duration_since(self.since);
-        let all = 0..self.workload.upgrade().map_or(0, |count| *count);
-        all.filter(|client| {
-            self.last_successes
-                .get(client)
-                .is_none_or(|last| *last < since)
-        })
-        .collect()
+        let since = since.saturating_duration_since(self.created_at);
+        let is_silent = |client: &usize| {
+            let last_success = self.last_successes.get(client);
+            last_success.is_none_or(|began| *began < since)
+        };
+
+        let client_count = self.workload.upgrade().map_or(0, |count| *count);
+        (0..client_count).filter(is_silent).collect()
     }
 
-    /// Raises a warning for each of the silent clients, which `what` describes. A client's next
-    /// success withdraws it.
-    pub(super) fn doubt_silent_clients(&mut self, since: Instant, what: &str) {
+    /// Raises a warning for each of the silent clients, which `what` describes. It replaces an
+    /// earlier one for that client, and the client's next success withdraws it.
+    pub(super) fn warn_of_silent_clients(&mut self, since: Instant, what: &str) {
         for client in self.silent_clients(since) {
-            let last = self
+            let last_error = self
                 .operations
                 .iter()
                 .rfind(|operation| operation.client == client && operation.is_error());
-            let doubt = WarningMessage::SilentClient {
+            let message = WarningMessage::SilentClient {
                 client,
                 what: what.to_owned(),
-                last: last.map(peer_history::in_full::<C>),
+                last: last_error.map(peer_history::in_full::<C>),
             };
-            let replaced = self
-                .raise(doubt)
-                .and_then(|caveat| self.warnings.silent.insert(client, caveat));
-            replaced.inspect(PendingWarning::withdraw);
+            let Some(warning) = self.raise_warning(message) else {
+                continue;
+            };
+
+            if let Some(earlier) = self.warnings.silent.insert(client, warning) {
+                earlier.withdraw();
+            }
         }
     }
 }

@@ -14,9 +14,9 @@ use tokio::sync::oneshot;
 use super::log::{Manner, OperationLog};
 
 /// The time limit for the check of a history whose test has already failed.
-const LATE_CHECK: Duration = Duration::from_secs(5);
+const LATE_CHECK_LIMIT: Duration = Duration::from_secs(5);
 
-/// Counts the operations that were to change the state, by their outcome.
+/// Counts the operations that try to change the state, such as writes, by their outcome.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Changes {
     pub(crate) accepted: usize,
@@ -24,49 +24,71 @@ pub(crate) struct Changes {
     pub(crate) running: usize,
 }
 
+/// A history, independent of its checker.
 pub(crate) trait Recording: Send + Sync {
     /// Returns how many operations have begun.
     fn begun(&self) -> usize;
+
     /// Counts the changes among the operations after the first `skipped` ones.
     fn changes(&self, skipped: usize) -> Changes;
+
     /// Returns the number of successful operations, or `None` if `History::clients` is not running.
     fn progress(&self) -> Option<usize>;
+
     /// Describes the last operation that ended without success.
     fn last_error(&self) -> Option<String>;
+
     /// Makes `Client::key` revisit the old keys.
     fn fault_ended(&self);
+
+    /// Changes the patience and the pace of the clients.
     fn set_manner(&self, manner: Manner);
+
     /// Counts the operations that have failed, after the first `skipped` ones.
     fn errors(&self, skipped: usize) -> usize;
+
     /// Returns the clients of the running workload that have no successful operation that began
     /// after `since`.
     fn silent_clients(&self, since: Instant) -> Vec<usize>;
-    /// Names the silent clients if the test passes. `after` says what happened at `since`.
+
+    /// Raises a warning for each silent client. `after` says what happened at `since`.
     fn doubt_silent_clients(&self, since: Instant, after: &str);
+
     /// Whether the history has operations that no check has covered.
     fn is_unchecked(&self) -> bool;
+
     /// Checks the history of a run that has failed, on the calling thread. Returns the explanation
     /// if it is invalid.
     fn check_late(&self) -> Option<String>;
+
+    /// Returns the result of the last check.
     fn checked(&self) -> Option<Checked>;
-    fn saved(&self) -> io::Result<Vec<u8>>;
+
+    /// Encodes the history in the format of `History::save`.
+    fn encode(&self) -> io::Result<Vec<u8>>;
+
     /// Formats all operations, one per line.
     fn listing(&self) -> String;
+
+    /// Summarizes the operations for the timeline of a bundle.
     fn periods(&self) -> Vec<WorkloadPeriod>;
 }
 
 /// Checks the history of a run that has failed, and returns the explanation if it is invalid. The
 /// check runs on another thread and has a deadline, because the user's model may panic or hang.
 pub(crate) async fn violation(history: Arc<dyn Recording>) -> Option<String> {
-    let (sender, violation) = oneshot::channel();
-    // The receiver is gone if the check took too long, or if the test has timed out.
-    threads::spawn("peer-check", move || {
-        drop(sender.send(history.check_late()))
-    })
-    .ok()?;
-    io_thread::within(Deadline::after(LATE_CHECK * 2), violation)
-        .await?
-        .ok()?
+    let (sender, receiver) = oneshot::channel();
+    let check = move || {
+        let violation = history.check_late();
+        // The receiver is gone if the check took too long, or if the test has timed out.
+        let _ = sender.send(violation);
+    };
+    threads::spawn("peer-check", check).ok()?;
+
+    // The check normally ends at its own limit, well before this deadline.
+    let deadline = Deadline::after(LATE_CHECK_LIMIT * 2);
+    let received = io_thread::within(deadline, receiver).await?;
+    received.ok().flatten()
 }
 
 /// Checks the operations recorded so far, and keeps the result for the report.
@@ -83,6 +105,7 @@ pub(super) fn check<C: Checker>(
         log.rules = rules;
         (log.operations.clone(), log.offset)
     };
+
     let checked = peer_history::decide::<C>(&operations, rules, limits, offset);
     let verdict = checked.verdict.clone();
     log.lock().end_check(checked);
@@ -90,7 +113,7 @@ pub(super) fn check<C: Checker>(
 }
 
 /// Applies `PEER_TIMETRAP_FACTOR` to a time limit.
-pub(super) fn scaled(limit: Duration) -> Duration {
+pub(super) fn scale_limit(limit: Duration) -> Duration {
     // The harness reports an invalid value.
     setting::scale_limit(limit).unwrap_or(limit)
 }
@@ -101,21 +124,28 @@ impl<C: Checker> Recording for Mutex<OperationLog<C>> {
     }
 
     fn changes(&self, skipped: usize) -> Changes {
+        let log = self.lock();
         let mut changes = Changes::default();
-        for operation in self.lock().operations[skipped..]
-            .iter()
-            .filter(|it| C::changes(&it.input, it.output()))
-        {
-            changes.accepted += usize::from(operation.is_ok());
-            changes.failed += usize::from(operation.is_error());
-            changes.running += usize::from(!operation.is_ok() && !operation.is_error());
+        for operation in &log.operations[skipped..] {
+            if !C::changes(&operation.input, operation.output()) {
+                continue;
+            }
+
+            if operation.is_ok() {
+                changes.accepted += 1;
+            } else if operation.is_error() {
+                changes.failed += 1;
+            } else {
+                changes.running += 1;
+            }
         }
         changes
     }
 
     fn progress(&self) -> Option<usize> {
         let log = self.lock();
-        log.workload.upgrade().map(|_| log.successes)
+        let is_workload_running = log.workload.strong_count() > 0;
+        is_workload_running.then_some(log.successes)
     }
 
     fn last_error(&self) -> Option<String> {
@@ -147,10 +177,8 @@ impl<C: Checker> Recording for Mutex<OperationLog<C>> {
     }
 
     fn doubt_silent_clients(&self, since: Instant, after: &str) {
-        self.lock().doubt_silent_clients(
-            since,
-            &format!("never recovered: none of its operations succeeded after {after}"),
-        );
+        let what = format!("never recovered: none of its operations succeeded after {after}");
+        self.lock().warn_of_silent_clients(since, &what);
     }
 
     fn is_unchecked(&self) -> bool {
@@ -158,19 +186,16 @@ impl<C: Checker> Recording for Mutex<OperationLog<C>> {
     }
 
     fn check_late(&self) -> Option<String> {
-        let (rules, limits) = {
-            let log = self.lock();
-            (log.rules, log.limits)
+        let log = self.lock();
+        let rules = log.rules;
+        let limits = Limits {
+            time: log.limits.time.min(LATE_CHECK_LIMIT),
+            is_cut_short: true,
+            ..log.limits
         };
-        match check(
-            self,
-            rules,
-            Limits {
-                time: limits.time.min(LATE_CHECK),
-                is_cut_short: true,
-                ..limits
-            },
-        ) {
+        drop(log);
+
+        match check(self, rules, limits) {
             Verdict::Invalid(why) => Some(why),
             _ => None,
         }
@@ -180,33 +205,37 @@ impl<C: Checker> Recording for Mutex<OperationLog<C>> {
         self.lock().checked.clone()
     }
 
-    fn saved(&self) -> io::Result<Vec<u8>> {
+    fn encode(&self) -> io::Result<Vec<u8>> {
         let log = self.lock();
         file::encode::<C>(&log.operations, log.rules)
     }
 
     fn listing(&self) -> String {
         let log = self.lock();
-        let line = |operation: &Op<C>| {
-            let times =
-                peer_history::times(operation.begin + log.offset, operation.end + log.offset);
-            let key = if C::SPANS_KEYS {
-                String::new()
-            } else {
-                format!("{:?}  ", operation.key)
-            };
-            let phase = if operation.is_final { "  (final)" } else { "" };
-            format!(
-                "{times}  client {}  {key}{}{phase}\n",
-                operation.client,
-                peer_history::in_full::<C>(operation)
-            )
-        };
-        log.operations.iter().map(line).collect()
+        log.operations
+            .iter()
+            .map(|operation| format_line::<C>(operation, log.offset))
+            .collect()
     }
 
     fn periods(&self) -> Vec<WorkloadPeriod> {
         let log = self.lock();
         peer_history::periods(&log.operations, log.offset)
     }
+}
+
+/// Formats an operation as a line of `history.txt`. `offset` is added to its times.
+fn format_line<C: Checker>(operation: &Op<C>, offset: Duration) -> String {
+    let times = peer_history::times(operation.begin + offset, operation.end + offset);
+    let client = operation.client;
+    // A transaction has no key of its own.
+    let key = if C::SPANS_KEYS {
+        String::new()
+    } else {
+        format!("{:?}  ", operation.key)
+    };
+    let description = peer_history::in_full::<C>(operation);
+    let phase = if operation.is_final { "  (final)" } else { "" };
+
+    format!("{times}  client {client}  {key}{description}{phase}\n")
 }

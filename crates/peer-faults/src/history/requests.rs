@@ -182,14 +182,18 @@ impl Client<Lists> {
             "the range {lengths:?} has no number of steps"
         );
         let length = lengths.start() + self.random(lengths.end() - lengths.start() + 1);
-        let step = |_| {
-            if self.random(2) == 0 {
-                Step::Read(self.key())
+
+        let mut steps = Vec::with_capacity(length);
+        for _ in 0..length {
+            let is_read = self.random(2) == 0;
+            let key = self.key();
+            if is_read {
+                steps.push(Step::Read(key));
             } else {
-                Step::Append(self.key(), self.unique())
+                steps.push(Step::Append(key, self.unique()));
             }
-        };
-        (0..length).map(step).collect()
+        }
+        steps
     }
 
     /// Records a transaction, as [`try_call`](Self::try_call) does. `request` executes the steps in

@@ -19,7 +19,7 @@ use super::log::SharedLog;
 
 /// The minimum pause of a client after an error. Without this pause, a node that refuses
 /// connections would flood the history with failed operations.
-pub(super) const AFTER_ERROR: Duration = Duration::from_millis(100);
+pub(super) const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(100);
 
 /// The running clients of a history, as a future that never completes. Pass it to
 /// [`Nemesis::run`](crate::nemesis::Nemesis::run), or call [`lasting`](Self::lasting).
@@ -37,16 +37,17 @@ pub(super) const AFTER_ERROR: Duration = Duration::from_millis(100);
 ///     nodes.len(),
 ///     |_| None,
 ///     async |client, idle: &mut Option<Connection>| {
-///         let (key, value) = (client.key(), client.unique());
+///         let key = client.key();
+///         let value = client.unique();
 ///         let request = async {
 ///             // The request owns the connection, so an error or a time-out closes it.
 ///             let mut connection = match idle.take() {
 ///                 Some(connection) => connection,
 ///                 None => connect(&nodes[client.rank()]).await?,
 ///             };
-///             put(&mut connection, &key, value)
-///                 .await
-///                 .map(|()| *idle = Some(connection))
+///             put(&mut connection, &key, value).await?;
+///             *idle = Some(connection);
+///             std::io::Result::Ok(())
 ///         };
 ///         client.write(&key, value, request).await;
 ///     },
@@ -69,10 +70,10 @@ impl<C: Checker, F: Future<Output = Result>> Workload<C, F> {
     pub async fn lasting(mut self, duration: Duration) -> Result {
         let since = Instant::now();
         let ended = io_thread::within(Deadline::after(duration), &mut self.clients).await;
-        self.log.lock().doubt_silent_clients(
-            since + since.elapsed() / 2,
-            "had no success in the second half of the workload",
-        );
+
+        let halfway = since + since.elapsed() / 2;
+        let what = "had no success in the second half of the workload";
+        self.log.lock().warn_of_silent_clients(halfway, what);
         ended.unwrap_or(Ok(()))
     }
 }
@@ -103,10 +104,10 @@ impl<C: Checker> History<C> {
             let repeat = async |client: Client<C>| {
                 loop {
                     round(client.clone()).await;
-                    self.pause(&client).await;
+                    self.pause_after_round(&client).await;
                 }
             };
-            self.run((0..count).map(|rank| repeat(self.client(rank))))
+            self.run_clients((0..count).map(|rank| repeat(self.client(rank))))
                 .await
         };
         Workload {
@@ -128,10 +129,10 @@ impl<C: Checker> History<C> {
             let repeat = async |client: Client<C>, mut state: S| {
                 loop {
                     round(client.clone(), &mut state).await;
-                    self.pause(&client).await;
+                    self.pause_after_round(&client).await;
                 }
             };
-            self.run((0..count).map(|rank| repeat(self.client(rank), state(rank))))
+            self.run_clients((0..count).map(|rank| repeat(self.client(rank), state(rank))))
                 .await
         };
         Workload {
@@ -140,27 +141,32 @@ impl<C: Checker> History<C> {
         }
     }
 
-    async fn run(&self, clients: impl Iterator<Item: Future<Output = ()>>) -> Result {
-        let mut all: Vec<_> = clients.map(Box::pin).collect();
-        let running = Arc::new(all.len());
-        self.log.lock().workload = Arc::downgrade(&running);
+    /// Polls all clients on the calling task, and never completes.
+    async fn run_clients(&self, clients: impl Iterator<Item: Future<Output = ()>>) -> Result {
+        let mut clients: Vec<_> = clients.map(Box::pin).collect();
+
+        // The log sees a running workload until this future, and thus the count, is dropped.
+        let client_count = Arc::new(clients.len());
+        self.log.lock().workload = Arc::downgrade(&client_count);
+
         let poll_all = poll_fn(|cx| {
-            all.retain_mut(|client| client.as_mut().poll(cx).is_pending());
+            clients.retain_mut(|client| client.as_mut().poll(cx).is_pending());
             Poll::Pending
         });
         // An error that a round receives never reaches the test, so it must not count as the test
-        // having noticed a crash. `PollingCode::Library` marks the clients as polled by this library,
-        // not by the test's body.
+        // having noticed a crash. `PollingCode::Library` marks the clients as polled by this
+        // library, not by the test's body.
         PollingCode::Library.run(poll_all).await
     }
 
-    async fn pause(&self, client: &Client<C>) {
-        let interval = self.interval / self.log.lock().manner.pace.unwrap_or(1);
-        io_thread::sleep(if client.take_error() {
-            interval.max(AFTER_ERROR)
-        } else {
-            interval
-        })
-        .await;
+    async fn pause_after_round(&self, client: &Client<C>) {
+        let pace = self.log.lock().manner.pace.unwrap_or(1);
+        let mut pause = self.interval / pace;
+
+        let had_error = client.take_pause_request();
+        if had_error {
+            pause = pause.max(PAUSE_AFTER_ERROR);
+        }
+        io_thread::sleep(pause).await;
     }
 }

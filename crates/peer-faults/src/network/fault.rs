@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use peer_node::diag::error::{DetailedKind, Error};
+use peer_runtime::control::peer::Peer;
 use peer_runtime::options::Endpoint;
 use peer_runtime::scope::Scope;
 use peer_runtime::verdicts::fault_band::FaultBand;
@@ -30,6 +31,7 @@ use crate::switched::session::NetworkSession;
 #[derive(Clone, Debug)]
 pub struct NetFault {
     session: Arc<NetworkSession>,
+    /// The number of the fault's rule in the switch.
     number: u64,
     pub(crate) band: Option<FaultBand>,
 }
@@ -44,15 +46,22 @@ impl NetFault {
         self.session.heal(Some(self.number)).await
     }
 
-    /// Ends this fault, and returns whether it has met traffic. If not, the caller decides about a
-    /// warning.
-    pub(crate) async fn heal_without_doubt(&self) -> Result<bool, Error> {
-        self.session.heal_without_doubt(self.number).await
+    /// Ends this fault, and returns whether it has met traffic. If it has not, the caller decides
+    /// about a warning.
+    pub(crate) async fn heal_without_warning(&self) -> Result<bool, Error> {
+        self.session.heal_without_warning(self.number).await
     }
 }
 
 /// One side of a fault: for each member, its name in error messages and its endpoint.
 pub(super) type Side = Vec<(String, Option<Endpoint>)>;
+
+/// Whether a member of the network may be on several sides of a fault.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Overlap {
+    Allowed,
+    Forbidden,
+}
 
 /// One call of a `Net` method, with the scope on whose behalf it runs.
 #[derive(Debug)]
@@ -63,64 +72,72 @@ pub(super) struct Operation {
 }
 
 impl Operation {
-    pub(super) fn invalid(&self, problem: impl Into<String>) -> Error {
+    pub(super) fn bad_option(&self, problem: impl Into<String>) -> Error {
         Error::new(DetailedKind::BadOption, self.name, problem)
     }
 
-    pub(super) fn endpoint(
-        &self,
-        name: &str,
-        endpoint: Option<Endpoint>,
-    ) -> Result<Endpoint, Error> {
+    /// Returns the endpoint of a peer, which must be in this network.
+    pub(super) fn endpoint_of(&self, peer: &Peer) -> Result<Endpoint, Error> {
+        let name = format!("node `{}`", peer.name());
+        self.check_endpoint(&name, peer.options().endpoint())
+    }
+
+    /// Checks that `endpoint` is in this network. The error calls it `name`.
+    fn check_endpoint(&self, name: &str, endpoint: Option<Endpoint>) -> Result<Endpoint, Error> {
         match endpoint {
             Some(endpoint) if endpoint.network == self.session.client().network => Ok(endpoint),
-            Some(_) => Err(self.invalid(format!("{name} is in another network"))),
-            None => Err(self.invalid(format!("{name} is in no network"))),
+            Some(_) => Err(self.bad_option(format!("{name} is in another network"))),
+            None => Err(self.bad_option(format!("{name} is in no network"))),
         }
     }
 
     /// Validates the sides of a fault, which are the groups of endpoints that it affects. Returns
     /// the network members of each side.
-    pub(super) fn members(
+    pub(super) fn resolve_sides(
         &self,
         sides: &[Side],
-        may_overlap: bool,
+        overlap: Overlap,
     ) -> Result<Vec<MemberSet>, Error> {
-        let mut all: Vec<MemberSet> = Vec::new();
+        let mut resolved: Vec<MemberSet> = Vec::new();
         for side in sides {
             let mut members = MemberSet::new();
             for (name, endpoint) in side {
-                let member = self.endpoint(name, *endpoint)?.host();
-                if !may_overlap && all.iter().any(|earlier| earlier.contains(&member)) {
-                    return Err(
-                        self.invalid(format!("{name} ({}) is on two sides", member_name(member)))
-                    );
+                let member = self.check_endpoint(name, *endpoint)?.host();
+                let is_on_earlier_side = resolved.iter().any(|side| side.contains(&member));
+                if is_on_earlier_side && overlap == Overlap::Forbidden {
+                    let host_name = member_name(member);
+                    return Err(self.bad_option(format!("{name} ({host_name}) is on two sides")));
                 }
                 members.insert(member);
             }
+
             if members.is_empty() {
-                return Err(self.invalid("a side has no node"));
+                return Err(self.bad_option("a side has no node"));
             }
-            all.push(members);
+            resolved.push(members);
         }
-        if all.len() > 1 && union(&all).len() == 1 {
-            return Err(self.invalid(
+
+        if resolved.len() > 1 && union(&resolved).len() == 1 {
+            return Err(self.bad_option(
                 "both sides are the same endpoint, and traffic from an endpoint to itself never \
                  enters the network",
             ));
         }
-        Ok(all)
+        Ok(resolved)
     }
 
-    /// The sides as reports show them: `nodes[0] nodes[1] | n3`.
-    pub(super) fn names(&self, sides: &[MemberSet], between: &str) -> String {
-        let names = |side: &MemberSet| {
-            side.iter()
-                .map(|member| self.session.shown(*member))
-                .collect::<Vec<_>>()
-                .join(" ")
-        };
-        sides.iter().map(names).collect::<Vec<_>>().join(between)
+    /// Formats the sides as reports show them, such as `nodes[0] nodes[1] | n3`.
+    pub(super) fn format_sides(&self, sides: &[MemberSet], separator: &str) -> String {
+        let sides: Vec<_> = sides.iter().map(|side| self.format_side(side)).collect();
+        sides.join(separator)
+    }
+
+    fn format_side(&self, side: &MemberSet) -> String {
+        let names: Vec<_> = side
+            .iter()
+            .map(|member| self.session.display_name(*member))
+            .collect();
+        names.join(" ")
     }
 
     /// Injects the fault `rule`. The report's timeline shows the fault as an interval labelled
@@ -136,19 +153,26 @@ impl Operation {
             scope,
             session,
         } = self;
-        let (sender, mut band) = oneshot::channel();
-        // The receiver is gone if the caller has stopped waiting.
-        let begun =
-            move |band: &FaultBand| (scope.add_fault_band(band), drop(sender.send(band.clone()))).0;
-        let number = session.inject(name, rule, (text, members), begun).await?;
+
+        // The callback adds the band to the scope, so that the timeline has the fault even if this
+        // future is dropped.
+        let (sender, mut receiver) = oneshot::channel();
+        let on_begin = move |band: &FaultBand| {
+            scope.add_fault_band(band);
+            // The receiver is gone if the caller has stopped waiting.
+            let _ = sender.send(band.clone());
+        };
+        let number = session.inject(name, rule, text, members, on_begin).await?;
+
         Ok(NetFault {
             session,
             number,
-            band: band.try_recv().ok(),
+            band: receiver.try_recv().ok(),
         })
     }
 }
 
+/// Returns the members of all sides.
 pub(super) fn union(sides: &[MemberSet]) -> MemberSet {
     sides.iter().flatten().copied().collect()
 }

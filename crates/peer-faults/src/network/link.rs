@@ -6,7 +6,7 @@ use std::time::Duration;
 use peer_node::diag::error::Error;
 use peer_switch::rule::{Effect, Rule};
 
-use super::fault::{self, NetFault, Operation, Side};
+use super::fault::{self, NetFault, Operation, Overlap, Side};
 
 /// A fault between two sides of a [`Net`](crate::Net). Await it to inject it.
 ///
@@ -104,25 +104,32 @@ impl Link {
             sides,
             mut rule,
         } = self;
+
         if let Some(problem) = rule.effect.problem() {
-            return Err(operation.invalid(problem));
+            return Err(operation.bad_option(problem));
         }
         if rule.effect.is_cut && rule.effect != Effect::cut() {
-            return Err(operation.invalid(
+            return Err(operation.bad_option(
                 "a cut drops every frame, so it cannot have other effects: use `link` for those",
             ));
         }
         let port = match rule.port {
-            Some(0) => return Err(operation.invalid("port 0 cannot match any traffic")),
+            Some(0) => return Err(operation.bad_option("port 0 cannot match any traffic")),
             Some(port) => format!(", port {port}"),
             None => String::new(),
         };
-        rule.sides = operation.members(&sides, !rule.effect.is_cut)?;
-        let between = operation.names(&rule.sides, if rule.is_one_way { " -> " } else { " <-> " });
-        let (text, members) = (
-            format!("{}: {between}{port}", rule.effect),
-            fault::union(&rule.sides),
-        );
+
+        let overlap = if rule.effect.is_cut {
+            Overlap::Forbidden
+        } else {
+            Overlap::Allowed
+        };
+        rule.sides = operation.resolve_sides(&sides, overlap)?;
+
+        let arrow = if rule.is_one_way { " -> " } else { " <-> " };
+        let names = operation.format_sides(&rule.sides, arrow);
+        let text = format!("{}: {names}{port}", rule.effect);
+        let members = fault::union(&rule.sides);
         operation.inject(rule, text, members).await
     }
 }

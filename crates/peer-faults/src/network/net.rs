@@ -10,11 +10,11 @@ use peer_runtime::control::peer::Peer;
 use peer_runtime::faults::network_session::ScopeNetworkSession;
 use peer_runtime::options::Endpoint;
 use peer_runtime::scope::{self, Scope};
-use peer_switch::rule::{Effect, Rule};
+use peer_switch::rule::{Effect, MemberSet, Rule};
 use peer_switch::subnet::NODES;
 
 use super::endpoints::Endpoints;
-use super::fault::{self, NetFault, Operation};
+use super::fault::{self, NetFault, Operation, Overlap};
 use super::link::Link;
 use crate::switched::session::NetworkSession;
 
@@ -191,15 +191,15 @@ impl Net {
             .network()
             .create(scope.network_loss_callback())
             .await?;
-        Ok(Self::of(scope).expect("the scope has just got a network"))
+        Ok(Self::of_scope(scope).expect("the scope has just got a network"))
     }
 
     /// Returns the network of the current scope, if it has one.
     pub fn current() -> Option<Self> {
-        Self::of(scope::scope())
+        Self::of_scope(scope::scope())
     }
 
-    fn of(scope: Scope) -> Option<Self> {
+    fn of_scope(scope: Scope) -> Option<Self> {
         let session: Arc<dyn Any + Send + Sync> = scope.network().session().ok()??;
         Some(Self {
             session: session.downcast().ok()?,
@@ -237,10 +237,7 @@ impl Net {
     /// # Ok(()) }
     /// ```
     pub fn endpoint(&self, peer: &Peer) -> Result<Endpoint, Error> {
-        self.operation("endpoint").endpoint(
-            &format!("node `{}`", peer.name()),
-            peer.options().endpoint(),
-        )
+        self.operation("endpoint").endpoint_of(peer)
     }
 
     /// Returns the endpoint of the test itself. A fault affects the test's traffic only if the
@@ -271,23 +268,13 @@ impl Net {
     /// can still reach each other.
     pub async fn isolate(&self, nodes: impl Endpoints) -> Result<NetFault, Error> {
         let operation = self.operation("isolate");
-        let mut sides = operation.members(&[nodes.__endpoints()], false)?;
-        let (text, isolated) = (
-            format!("isolate: {}", operation.names(&sides, "")),
-            fault::union(&sides),
-        );
+        let mut sides = operation.resolve_sides(&[nodes.__endpoints()], Overlap::Forbidden)?;
+        let text = format!("isolate: {}", operation.format_sides(&sides, ""));
+
+        // The other side has all other addresses of nodes, including those that are not yet in use.
+        let isolated = fault::union(&sides);
         sides.push(NODES.filter(|member| !isolated.contains(member)).collect());
-        operation
-            .inject(
-                Rule {
-                    sides,
-                    effect: Effect::cut(),
-                    ..Rule::default()
-                },
-                text,
-                isolated,
-            )
-            .await
+        operation.inject(cut_between(sides), text, isolated).await
     }
 
     /// Cuts two or more sides off from each other. A node that is on no side can still reach all
@@ -307,49 +294,30 @@ impl Net {
         let sides: Vec<_> = sides.into_iter().map(|side| side.__endpoints()).collect();
         if sides.len() < 2 {
             return Err(operation
-                .invalid("it needs at least two sides")
+                .bad_option("it needs at least two sides")
                 .hint("`isolate` takes one side"));
         }
-        let sides = operation.members(&sides, false)?;
-        let (text, members) = (
-            format!("partition: {}", operation.names(&sides, " | ")),
-            fault::union(&sides),
-        );
-        operation
-            .inject(
-                Rule {
-                    sides,
-                    effect: Effect::cut(),
-                    ..Rule::default()
-                },
-                text,
-                members,
-            )
-            .await
+
+        let sides = operation.resolve_sides(&sides, Overlap::Forbidden)?;
+        let text = format!("partition: {}", operation.format_sides(&sides, " | "));
+        let members = fault::union(&sides);
+        operation.inject(cut_between(sides), text, members).await
     }
 
     /// Places `nodes` in a ring, and cuts each node off from all but its `reach` nearest neighbours
     /// on either side.
     pub(crate) async fn ring(&self, nodes: &[Peer], reach: usize) -> Result<NetFault, Error> {
         let operation = self.operation("ring");
-        let sides =
-            operation.members(&Vec::from_iter(nodes.iter().map(Peer::__endpoints)), false)?;
-        let (text, members) = (
-            format!("ring: {}", operation.names(&sides, " - ")),
-            fault::union(&sides),
-        );
-        operation
-            .inject(
-                Rule {
-                    sides,
-                    ring_reach: reach,
-                    effect: Effect::cut(),
-                    ..Rule::default()
-                },
-                text,
-                members,
-            )
-            .await
+        let sides: Vec<_> = nodes.iter().map(Peer::__endpoints).collect();
+        let sides = operation.resolve_sides(&sides, Overlap::Forbidden)?;
+
+        let text = format!("ring: {}", operation.format_sides(&sides, " - "));
+        let members = fault::union(&sides);
+        let rule = Rule {
+            ring_reach: reach,
+            ..cut_between(sides)
+        };
+        operation.inject(rule, text, members).await
     }
 
     /// Silently drops all frames between two sides. See [`Link`] to restrict the cut to one
@@ -382,18 +350,15 @@ impl Net {
     /// ```
     pub async fn reset(&self, one: impl Endpoints, other: impl Endpoints) -> Result<usize, Error> {
         let operation = self.operation("reset");
-        let sides = operation.members(&[one.__endpoints(), other.__endpoints()], true)?;
-        let text = format!("reset: {}", operation.names(&sides, " <-> "));
-        let (connections, band) = operation
-            .session
-            .reset(
-                Rule {
-                    sides,
-                    ..Rule::default()
-                },
-                text,
-            )
-            .await?;
+        let sides = [one.__endpoints(), other.__endpoints()];
+        let sides = operation.resolve_sides(&sides, Overlap::Allowed)?;
+
+        let text = format!("reset: {}", operation.format_sides(&sides, " <-> "));
+        let rule = Rule {
+            sides,
+            ..Rule::default()
+        };
+        let (connections, band) = operation.session.reset(rule, text).await?;
         operation.scope.add_fault_band(&band);
         Ok(connections)
     }
@@ -421,11 +386,16 @@ impl Net {
     /// ```
     pub async fn forward(&self, node: &Peer, port: u16) -> Result<SocketAddr, Error> {
         let operation = self.operation("forward");
-        let endpoint = operation.endpoint(
-            &format!("node `{}`", node.name()),
-            node.options().endpoint(),
-        )?;
+        let endpoint = operation.endpoint_of(node)?;
         operation.session.forward(endpoint.addr(port)).await
+    }
+}
+
+fn cut_between(sides: Vec<MemberSet>) -> Rule {
+    Rule {
+        sides,
+        effect: Effect::cut(),
+        ..Rule::default()
     }
 }
 

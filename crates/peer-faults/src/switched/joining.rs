@@ -10,7 +10,7 @@ use peer_runtime::process::client::SpawnRequest;
 use peer_switch::network::{Network, unblocked};
 use tokio::net::TcpStream;
 
-const PROXIES: [&str; 6] = [
+const PROXY_VARIABLES: [&str; 6] = [
     "http_proxy",
     "https_proxy",
     "all_proxy",
@@ -20,7 +20,7 @@ const PROXIES: [&str; 6] = [
 ];
 
 /// Modifies `request` so that the process `name` starts in the namespaces of `endpoint`.
-pub(crate) async fn enter(
+pub(crate) async fn enter_network(
     endpoint: Endpoint,
     name: Option<String>,
     request: &mut SpawnRequest,
@@ -30,20 +30,20 @@ pub(crate) async fn enter(
     let namespaces = unblocked(move || network.namespaces(endpoint.host(), name)).await;
     request.namespaces = namespaces
         .map_err(|error| Error::new(DetailedKind::Io, FailedOperation::Start, error.to_string()))?;
+
     if request.user.is_some() {
         // The network's user namespace has only one user. Root can enter the other namespaces
         // without it.
         request.namespaces.retain(|path| !path.ends_with("ns/user"));
     }
+
     // Remove the proxy variables, because the machine's proxy is unreachable from the network. The
     // option `env` is applied later and can set them again.
-    request
-        .env
-        .splice(..0, PROXIES.map(|name| (name.into(), EnvValue::Remove)));
-    request.env.push((
-        ip::VARIABLE.into(),
-        EnvValue::Set(endpoint.to_string().into()),
-    ));
+    let removals = PROXY_VARIABLES.map(|name| (name.into(), EnvValue::Remove));
+    request.env.splice(..0, removals);
+
+    let address = EnvValue::Set(endpoint.to_string().into());
+    request.env.push((ip::VARIABLE.into(), address));
     Ok(())
 }
 

@@ -23,7 +23,7 @@ use peer_switch::{forward, traffic};
 use tokio::task::AbortHandle;
 
 /// The environment variable that can turn the seccomp filter off.
-const FILTER: &str = "PEER_NET_FILTER";
+const FILTER_VARIABLE: &str = "PEER_NET_FILTER";
 
 #[derive(Debug)]
 pub(crate) struct NetworkSession {
@@ -37,11 +37,13 @@ pub(crate) struct NetworkSession {
 
 #[derive(Debug, Default)]
 struct SessionState {
+    /// The addresses that this scope has reserved.
     members: MemberSet,
-    /// The active faults, keyed by rule number.
+    /// The description and the band of each active fault, keyed by rule number.
     faults: BTreeMap<u64, (String, FaultBand)>,
     /// The descriptions of the faults that ended without matching any frame.
     idle: Vec<String>,
+    /// The tasks that serve the forwarded ports.
     forwards: Vec<AbortHandle>,
     /// Set when the scope begins to end.
     is_closed: bool,
@@ -70,7 +72,7 @@ impl NetworkSession {
 
     /// Returns the name of a member in reports: its node's label, or its host name if there is no
     /// label.
-    pub(crate) fn shown(&self, member: u8) -> String {
+    pub(crate) fn display_name(&self, member: u8) -> String {
         self.labels
             .lock()
             .get(&member)
@@ -79,7 +81,7 @@ impl NetworkSession {
 
     /// Runs `change` with the state locked, so that the switch and the state are updated together.
     /// Fails if the scope has ended.
-    async fn change<T: Send + 'static>(
+    async fn update<T: Send + 'static>(
         self: &Arc<Self>,
         operation: &'static str,
         change: impl FnOnce(&Network, &mut SessionState) -> io::Result<T> + Send + 'static,
@@ -100,41 +102,46 @@ impl NetworkSession {
         unblocked(run).await
     }
 
-    /// Activates a rule, and returns its number. `show` receives the `FaultBand`, the time span
+    /// Activates a rule, and returns its number. `on_begin` receives the `FaultBand`, the time span
     /// that represents the fault on the report's timeline. That time span is labelled `text`, and
     /// covers the peers on `members`.
     pub(crate) async fn inject(
         self: &Arc<Self>,
         operation: &'static str,
         rule: Rule,
-        (text, members): (String, MemberSet),
-        show: impl FnOnce(&FaultBand) + Send + 'static,
+        text: String,
+        members: MemberSet,
+        on_begin: impl FnOnce(&FaultBand) + Send + 'static,
     ) -> Result<u64, Error> {
         let inject = move |network: &Network, state: &mut SessionState| {
             let number = network.ask(&Request::Inject(rule))?;
             let band = FaultBand::begin(&text, network.peers(&members));
-            show(&band);
+            on_begin(&band);
             state.faults.insert(number, (text, band));
             Ok(number)
         };
-        self.change(operation, inject).await
+        self.update(operation, inject).await
     }
 
     /// Heals the fault with this rule number, or all of this scope's faults if `number` is `None`.
     pub(crate) async fn heal(self: &Arc<Self>, number: Option<u64>) -> Result<(), Error> {
-        self.change("heal", move |network, state| state.heal(network, number))
+        self.update("heal", move |network, state| state.heal(network, number))
             .await
     }
 
     /// Heals one fault, and returns whether it has matched a frame. Raises no warning if it has
     /// not.
-    pub(crate) async fn heal_without_doubt(self: &Arc<Self>, number: u64) -> Result<bool, Error> {
+    pub(crate) async fn heal_without_warning(self: &Arc<Self>, number: u64) -> Result<bool, Error> {
         let heal = move |network: &Network, state: &mut SessionState| {
-            let before = state.idle.len();
+            let idle_before = state.idle.len();
             state.heal(network, Some(number))?;
-            Ok(state.idle.split_off(before).is_empty())
+
+            // If `heal` has listed the fault as idle, take that back.
+            let has_matched = state.idle.len() == idle_before;
+            state.idle.truncate(idle_before);
+            Ok(has_matched)
         };
-        self.change("heal", heal).await
+        self.update("heal", heal).await
     }
 
     /// Resets the connections that match `rule`. Returns how many were reset, and the band that
@@ -145,18 +152,20 @@ impl NetworkSession {
         text: String,
     ) -> Result<(usize, FaultBand), Error> {
         let reset = move |network: &Network, state: &mut SessionState| {
-            let band = FaultBand::begin(
-                &text,
-                network.peers(&rule.sides.iter().flatten().copied().collect()),
-            );
+            let members: MemberSet = rule.sides.iter().flatten().copied().collect();
+            let band = FaultBand::begin(&text, network.peers(&members));
             let connections = network.ask(&Request::Reset(rule))?;
             band.end();
-            state.idle.extend((connections == 0).then_some(text));
+
+            if connections == 0 {
+                state.idle.push(text);
+            }
             Ok((connections, band))
         };
-        self.change("reset", reset).await
+        self.update("reset", reset).await
     }
 
+    /// Forwards a loopback port to `to`, and returns the loopback address.
     pub(crate) async fn forward(self: &Arc<Self>, to: SocketAddr) -> Result<SocketAddr, Error> {
         let network = Arc::clone(&self.network);
         let forward = move |_: &Network, state: &mut SessionState| {
@@ -164,7 +173,22 @@ impl NetworkSession {
             state.forwards.push(task);
             Ok(address)
         };
-        self.change("forward", forward).await
+        self.update("forward", forward).await
+    }
+
+    /// Adds the summary of the traffic, its full table and the captured packets to a report.
+    fn add_details(&self, report: &mut NetworkReport, traffic: &Traffic) -> io::Result<()> {
+        let owns_network = self.switch.is_some();
+        let display_name = |member| self.display_name(member);
+        let summary = traffic::summary(traffic, self.network.setup, owns_network, &display_name);
+        report.traffic = Some(summary);
+
+        let table = traffic::table(traffic, usize::MAX, &member_name);
+        report.files.push((traffic::FILE, table.into_bytes()));
+
+        let capture = self.network.ask(&Request::Capture)?;
+        report.files.push(("network.pcapng", capture));
+        Ok(())
     }
 }
 
@@ -174,30 +198,24 @@ impl ScopeNetworkSession for NetworkSession {
     }
 
     fn redirect_thread(&self) -> Result<(), Error> {
-        if setting::read_text(FILTER).is_some_and(|value| setting::is_off(&value)) {
+        if setting::read_text(FILTER_VARIABLE).is_some_and(|value| setting::is_off(&value)) {
             return Ok(());
         }
-        peer_switch::redirect_thread().map_err(|it| {
-            Error::new(
-                DetailedKind::NotAvailable,
-                "joining a network",
-                it.to_string(),
-            )
+        peer_switch::redirect_thread().map_err(|error| {
+            let what = error.to_string();
+            Error::new(DetailedKind::NotAvailable, "joining a network", what)
         })
     }
 
     fn reserve_endpoint(&self) -> Result<Endpoint, Error> {
-        let member = self.network.reserve().ok_or_else(|| {
-            Error::new(
-                DetailedKind::BadOption,
-                "reserving an address",
-                format!("a network has at most {} addresses", NODES.len()),
-            )
-            .hint(
-                "let several peers share one address: pass the same endpoint to their option \
-                 `network`",
-            )
-        })?;
+        let Some(member) = self.network.reserve() else {
+            let what = format!("a network has at most {} addresses", NODES.len());
+            let hint = "let several peers share one address: pass the same endpoint to their \
+                        option `network`";
+            let error = Error::new(DetailedKind::BadOption, "reserving an address", what);
+            return Err(error.hint(hint));
+        };
+
         self.state.lock().members.insert(member);
         Ok(self.endpoint(member))
     }
@@ -218,35 +236,13 @@ impl ScopeNetworkSession for NetworkSession {
     fn report(&self, detail: NetworkDetail) -> io::Result<NetworkReport> {
         let state = self.state.lock();
         let traffic: Traffic = self.network.ask(&Request::Traffic)?;
-        let idle = state
-            .faults
-            .iter()
-            .filter(|(number, _)| traffic.hits.get(number) == Some(&0));
-        let idle: Vec<&str> = state
-            .idle
-            .iter()
-            .chain(idle.map(|(_, (text, _))| text))
-            .map(String::as_str)
-            .collect();
+
         let mut report = NetworkReport {
-            doubts: doubts(&traffic, &idle),
+            doubts: network_warnings(&traffic, &state.idle_faults(&traffic)),
             ..NetworkReport::default()
         };
         if detail == NetworkDetail::Full {
-            let shown = |member| self.shown(member);
-            report.traffic = Some(traffic::summary(
-                &traffic,
-                self.network.setup,
-                self.switch.is_some(),
-                &shown,
-            ));
-            report.files.push((
-                traffic::FILE,
-                traffic::table(&traffic, usize::MAX, &member_name).into_bytes(),
-            ));
-            report
-                .files
-                .push(("network.pcapng", self.network.ask(&Request::Capture)?));
+            self.add_details(&mut report, &traffic)?;
         }
         Ok(report)
     }
@@ -256,17 +252,19 @@ impl ScopeNetworkSession for NetworkSession {
             state.is_closed = true;
             state.heal(network, None)
         };
-        // Ignore the error, because a lost switch is reported separately.
-        Box::pin(async move { drop(self.change("heal", close).await) })
+        Box::pin(async move {
+            // Ignore the error, because a lost switch is reported separately.
+            let _ = self.update("heal", close).await;
+        })
     }
 
     fn end(&self) {
         let mut state = self.state.lock();
-        state
-            .forwards
-            .drain(..)
-            .for_each(|task| io_thread::abort(&task));
+        for task in state.forwards.drain(..) {
+            io_thread::abort(&task);
+        }
         self.network.give_back(&std::mem::take(&mut state.members));
+
         if let Some(switch) = &self.switch {
             self.network.end();
             // The keeper reaps the switch.
@@ -276,39 +274,58 @@ impl ScopeNetworkSession for NetworkSession {
 }
 
 impl SessionState {
+    /// Heals the fault with the rule number `only`, or else all faults.
     fn heal(&mut self, network: &Network, only: Option<u64>) -> io::Result<()> {
-        let numbers = only.map_or_else(
-            || self.faults.keys().copied().collect(),
-            |number| vec![number],
-        );
-        for (number, frames) in network.ask::<Hits>(&Request::Heal(numbers))? {
+        let numbers = match only {
+            Some(number) => vec![number],
+            None => self.faults.keys().copied().collect(),
+        };
+        let hits: Hits = network.ask(&Request::Heal(numbers))?;
+
+        for (number, frames) in hits {
             let Some((text, band)) = self.faults.remove(&number) else {
                 continue;
             };
             band.end();
-            self.idle.extend((frames == 0).then_some(text));
+            if frames == 0 {
+                self.idle.push(text);
+            }
         }
         Ok(())
     }
+
+    /// Returns the descriptions of the faults that have matched no frame: first those that have
+    /// ended, and then the active ones.
+    fn idle_faults(&self, traffic: &Traffic) -> Vec<&str> {
+        let mut idle: Vec<&str> = self.idle.iter().map(String::as_str).collect();
+        for (number, (text, _)) in &self.faults {
+            if traffic.hits.get(number) == Some(&0) {
+                idle.push(text);
+            }
+        }
+        idle
+    }
 }
 
-/// Returns warnings about faults without effect and about frames lost to overload. `idle` lists the
-/// faults that matched no frame.
-fn doubts(traffic: &Traffic, idle: &[&str]) -> Vec<WarningMessage> {
+/// Returns warnings about faults without effect, and about frames lost to overload.
+fn network_warnings(traffic: &Traffic, idle_faults: &[&str]) -> Vec<WarningMessage> {
+    let mut warnings = Vec::new();
+
     let mut seen = HashSet::new();
-    let idle = idle
-        .iter()
-        .filter(|fault| seen.insert(**fault))
-        .map(|fault| WarningMessage::NoTraffic((*fault).to_owned()));
-    let frames = traffic
-        .pairs
-        .values()
-        .map(|counts| &counts.overload)
-        .chain(traffic.unread.values())
-        .sum();
-    let overload = WarningMessage::Overload {
-        frames,
-        are_buffers_full: !traffic.unread.is_empty(),
-    };
-    idle.chain((frames > 0).then_some(overload)).collect()
+    for &fault in idle_faults {
+        let is_new = seen.insert(fault);
+        if is_new {
+            warnings.push(WarningMessage::NoTraffic(fault.to_owned()));
+        }
+    }
+
+    let overloaded = traffic.pairs.values().map(|counts| &counts.overload);
+    let lost_frames = overloaded.chain(traffic.unread.values()).sum();
+    if lost_frames > 0 {
+        warnings.push(WarningMessage::Overload {
+            frames: lost_frames,
+            are_buffers_full: !traffic.unread.is_empty(),
+        });
+    }
+    warnings
 }

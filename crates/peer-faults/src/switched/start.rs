@@ -1,5 +1,6 @@
 //! Starts the switch of a network, as a child of the keeper.
 
+use std::fmt::Display;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -17,68 +18,96 @@ use peer_switch::protocol::SWITCH;
 use super::session::NetworkSession;
 use crate::seed;
 
+/// How many bytes of the output of a lost switch its report shows.
+const MAX_OUTPUT_BYTES: usize = 1024;
+
 /// Starts a network, and returns the session that owns it. If its switch exits unexpectedly,
 /// `on_lost` is called with the reason. `seed` overrides `PEER_SEED`.
-pub(crate) async fn start(
+pub(crate) async fn start_network(
     on_lost: impl FnOnce(String) + Send + 'static,
     seed: Option<u64>,
 ) -> Result<Arc<NetworkSession>, Error> {
-    let failed = |kind, what: String| Error::new(kind, "creating a network", what);
-    let broken = move |error: io::Error| failed(DetailedKind::Io, error.to_string());
-    redirect_process().map_err(|error| failed(DetailedKind::NotAvailable, error.to_string()))?;
-    let chosen =
-        setting::seed().map_err(|problem| failed(DetailedKind::BadOption, problem.to_string()))?;
-    let seed = seed.or(chosen).unwrap_or_else(seed::fresh);
-    let node = launch::peer_request(&ResolvedOptions::default())?;
-    let request = SpawnRequest {
-        args: vec![SWITCH.into()],
-        stdin: StdinMode::Socket,
-        output: OutputPipes::Console,
-        ..node
-    };
-    let spawned = io_thread::run(client::spawn(request, None)).await;
+    redirect_process().map_err(|error| creation_error(DetailedKind::NotAvailable, error))?;
+    let configured_seed =
+        setting::seed().map_err(|error| creation_error(DetailedKind::BadOption, error))?;
+    let seed = seed.or(configured_seed).unwrap_or_else(seed::fresh);
+
     let SpawnedProcess {
         process,
         stdin,
         console,
         ..
-    } = spawned
-        .unwrap_or_else(|| Err(io::ErrorKind::Interrupted.into()))
-        .map_err(broken)?;
+    } = spawn_switch().await?;
+
     // No cleanup is needed if a later step fails, because the switch exits when its socket closes.
-    let network = Network::register(seed, process.pid, stdin.into()).map_err(broken)?;
-    let (network, set_up) =
-        unblocked(move || (Arc::clone(&network), network.ask(&network.setup))).await;
-    if let Some((is_refused, problem)) = set_up.map_err(broken)? {
-        return Err(failed(
-            if is_refused {
-                DetailedKind::NotAvailable
-            } else {
-                DetailedKind::Io
-            },
-            problem,
-        ));
-    }
-    io_thread::spawn(watch(Arc::clone(&process), console, on_lost));
+    let network = Network::register(seed, process.pid, stdin.into()).map_err(io_error)?;
+    set_up(Arc::clone(&network)).await?;
+
+    io_thread::spawn(watch_switch(Arc::clone(&process), console, on_lost));
     Ok(NetworkSession::new(network, Some(process)))
 }
 
-async fn watch(
+/// Starts this executable as a switch. Its standard input is the socket for its requests.
+async fn spawn_switch() -> Result<SpawnedProcess, Error> {
+    let request = SpawnRequest {
+        args: vec![SWITCH.into()],
+        stdin: StdinMode::Socket,
+        output: OutputPipes::Console,
+        ..launch::peer_request(&ResolvedOptions::default())?
+    };
+
+    match io_thread::run(client::spawn(request, None)).await {
+        Some(spawned) => spawned.map_err(io_error),
+        None => Err(io_error(io::ErrorKind::Interrupted.into())),
+    }
+}
+
+/// Sends the switch its first request, which makes it set up the network.
+async fn set_up(network: Arc<Network>) -> Result<(), Error> {
+    let reply = unblocked(move || network.ask(&network.setup)).await;
+    let failure: Option<(bool, String)> = reply.map_err(io_error)?;
+    let Some((is_refused, problem)) = failure else {
+        return Ok(());
+    };
+
+    let kind = if is_refused {
+        DetailedKind::NotAvailable
+    } else {
+        DetailedKind::Io
+    };
+    Err(creation_error(kind, problem))
+}
+
+/// Waits for the end of the switch, and calls `on_lost` unless the network's owner has killed it.
+async fn watch_switch(
     switch: Arc<SupervisedProcess>,
     console: Option<OwnedFd>,
     on_lost: impl FnOnce(String),
 ) {
     let reason = switch.ended().await;
-    if !switch.is_kill_requested() {
-        let mut output = [0; 1024];
-        let length = console
-            .and_then(|console| rustix::io::read(console, &mut output).ok())
-            .unwrap_or_default();
-        let output = String::from_utf8_lossy(&output[..length]);
-        let report = format!(
-            "the switch of the network (os pid {}) has ended: {reason}\n{output}",
-            switch.pid
-        );
-        on_lost(report.trim_end().to_owned());
+    if switch.is_kill_requested() {
+        return;
     }
+
+    let output = console.map(read_output).unwrap_or_default();
+    let report = format!(
+        "the switch of the network (os pid {}) has ended: {reason}\n{output}",
+        switch.pid
+    );
+    on_lost(report.trim_end().to_owned());
+}
+
+/// Returns the beginning of what the switch has printed, or nothing if that cannot be read.
+fn read_output(console: OwnedFd) -> String {
+    let mut buffer = [0; MAX_OUTPUT_BYTES];
+    let length = rustix::io::read(console, &mut buffer).unwrap_or(0);
+    String::from_utf8_lossy(&buffer[..length]).into_owned()
+}
+
+fn creation_error(kind: DetailedKind, why: impl Display) -> Error {
+    Error::new(kind, "creating a network", why.to_string())
+}
+
+fn io_error(error: io::Error) -> Error {
+    creation_error(DetailedKind::Io, error)
 }

@@ -1,107 +1,124 @@
 //! Runs an attempt outside a campaign, and shrinks its schedule if `PEER_SHRINK` asks for that. The
 //! runs follow each other, because only a campaign requires that a test can run beside itself.
 
+use std::mem;
+use std::time::Duration;
+
 use peer_base::util::setting;
 use peer_base::util::timeouts::Deadline;
 use peer_harness::event::RunNote;
 use peer_harness::outcome::AttemptOutcome;
 use peer_harness::run::nemesis::AttemptContext;
-use peer_runtime::scope::BundleAttachment;
 
-use super::evidence::add_replay;
-use super::rerun::{Ran, Voice};
-use super::shrinking::Shrinking;
+use super::evidence::attach_text;
+use super::run::{FinishedRun, RunMode, run_test};
+use super::shrinking::ShrinkSession;
 use crate::nemesis::drawing::shrink::MEASUREMENTS;
 use crate::nemesis::{Trial, shrink_limit};
 use crate::seed::Drawing;
 
 /// Runs one attempt of a test. If the attempt fails, adds the fault schedule to the outcome.
-pub(crate) fn attempt(attempting: &AttemptContext<'_>, round: u32) -> AttemptOutcome {
-    // The harness reports an invalid `PEER_SEED`.
-    let first = if round > 1 {
-        setting::seed().ok().flatten()
-    } else {
-        None
+///
+/// `round` counts the repetitions of the test, from 1.
+pub(crate) fn run_attempt(context: &AttemptContext<'_>, round: u32) -> AttemptOutcome {
+    let round_seed = seed_of_round(round);
+    let new_trial = || Trial {
+        round_seed,
+        ..Trial::default()
     };
-    let round_seed = first.map(|first| Drawing::of(first).of_round(first, round));
-    let run = |voice| {
-        Ran::new(
-            attempting,
-            Trial {
-                round_seed,
-                ..Trial::default()
-            },
-            voice,
-        )
-    };
-    // A saved failure may be rare, so its replay gets several runs to fail.
-    let limit = shrink_limit()
-        .ok()
-        .flatten()
-        .filter(|_| setting::read_text("PEER_NEMESIS").is_some());
-    let (end, mut ran) = (Deadline::after(limit.unwrap_or_default()), run(Voice::Loud));
+
+    let deadline = Deadline::after(time_to_reproduce());
+    let mut run = run_test(context, new_trial(), RunMode::Announced);
     for number in 2..=MEASUREMENTS {
-        if !ran.verdict.is_ok()
-            || ran.trial.plan.get().is_none()
-            || end.remaining().is_zero()
-            || (attempting.should_stop)()
-        {
+        let has_passed_with_nemesis = run.verdict.is_ok() && run.trial.plan.get().is_some();
+        if !has_passed_with_nemesis || deadline.remaining().is_zero() || (context.should_stop)() {
             break;
         }
-        ran.notes
-            .into_iter()
-            .for_each(|note| attempting.send_note(note));
-        attempting.send_note(RunNote::Progress(format!(
+
+        send_notes(&mut run, context);
+        context.send_note(RunNote::Progress(format!(
             "no failure to shrink yet; run {number} of {MEASUREMENTS}"
         )));
-        ran = run(Voice::Quiet);
+        run = run_test(context, new_trial(), RunMode::Quiet);
     }
-    conclude(ran, attempting)
+
+    finish_attempt(run, context)
 }
 
-/// Adds what the report of an ordinary attempt needs.
-pub(super) fn conclude(mut ran: Ran, attempting: &AttemptContext<'_>) -> AttemptOutcome {
-    let progress = |text| attempting.send_note(RunNote::Progress(text));
-    std::mem::take(&mut ran.notes)
-        .into_iter()
-        .for_each(|note| attempting.send_note(note));
-    if let Some(summary) = ran.trial.summary().filter(|_| ran.verdict.is_ok()) {
-        progress(summary.clone());
-        ran.outcome.attempt.comments.push(summary);
+/// Derives the seed of a later round from `PEER_SEED`, which is the seed of the first round.
+fn seed_of_round(round: u32) -> Option<u64> {
+    if round <= 1 {
+        return None;
     }
-    let (Some(file), Some(played)) = (ran.file, ran.trial.played()) else {
-        return ran.outcome;
+
+    // The harness reports an invalid `PEER_SEED`.
+    let first_seed = setting::seed().ok().flatten()?;
+    Some(Drawing::of(first_seed).of_round(first_seed, round))
+}
+
+/// Returns for how long an attempt that passes is run again. The user may want to shrink a saved
+/// schedule whose failure is rare, so its replay gets several runs to fail.
+fn time_to_reproduce() -> Duration {
+    match shrink_limit() {
+        Ok(Some(limit)) if setting::read_text("PEER_NEMESIS").is_some() => limit,
+        _ => Duration::ZERO,
+    }
+}
+
+fn send_notes(run: &mut FinishedRun, context: &AttemptContext<'_>) {
+    for note in mem::take(&mut run.notes) {
+        context.send_note(note);
+    }
+}
+
+/// Turns a run into the outcome of an ordinary attempt. A pass gets the summary of its nemesis. A
+/// failure gets the command that replays it, and a shrunk schedule if `PEER_SHRINK` is set.
+pub(super) fn finish_attempt(mut run: FinishedRun, context: &AttemptContext<'_>) -> AttemptOutcome {
+    send_notes(&mut run, context);
+    if run.verdict.is_ok()
+        && let Some(summary) = run.trial.summary()
+    {
+        context.send_note(RunNote::Progress(summary.clone()));
+        run.outcome.attempt.comments.push(summary);
+    }
+
+    // Only a failure with a nemesis has a file to replay.
+    if run.replay_file.is_none() {
+        return run.outcome;
+    }
+    let Some(played) = run.trial.played() else {
+        return run.outcome;
     };
-    add_replay(
-        &mut ran.outcome,
-        attempting.test,
-        &ran.trial,
-        file,
-        !played.steps.is_empty(),
-    );
+    let can_shrink = !played.steps.is_empty();
+    run.add_replay_command(context, can_shrink);
+
     // Ignore an invalid `PEER_SHRINK` value here, because the nemesis has already rejected it.
     if let Ok(Some(limit)) = shrink_limit()
-        && let Some(shrinking) = Shrinking::of(&ran, limit)
+        && let Some(session) = ShrinkSession::new(&run, limit)
     {
-        progress(format!(
+        context.send_note(RunNote::Progress(format!(
             "failed with {}; shrinking for up to {}",
             played.brief(),
             humantime::format_duration(limit)
-        ));
-        while !(attempting.should_stop)()
-            && let Some(job) = shrinking.take()
-        {
-            shrinking.run(job, attempting, &progress);
-        }
-        let shrunk = shrinking.result();
-        ran.outcome.attempt.add_shrunk(&shrunk);
-        ran.outcome
-            .bundle_contents
-            .attachments
-            .extend(shrunk.files().map(|(name, text)| BundleAttachment {
-                name: name.into(),
-                content: text.as_bytes().into(),
-            }));
+        )));
+        shrink(&session, &mut run.outcome, context);
     }
-    ran.outcome
+    run.outcome
+}
+
+/// Runs the jobs of `session` one after the other, and adds the result to `outcome`.
+fn shrink(session: &ShrinkSession, outcome: &mut AttemptOutcome, context: &AttemptContext<'_>) {
+    let print_progress = |text| context.send_note(RunNote::Progress(text));
+    while !(context.should_stop)() {
+        let Some(job) = session.take_job() else {
+            break;
+        };
+        session.run_job(job, context, &print_progress);
+    }
+
+    let shrunk = session.result();
+    outcome.attempt.add_shrunk(&shrunk);
+    for (name, text) in shrunk.files() {
+        attach_text(outcome, name, &text);
+    }
 }

@@ -1,471 +1,627 @@
 //! Runs a test in rounds until the time of its campaign is over.
 //!
-//! Only the test's body shows whether it has a nemesis. So the first round begins as any attempt
-//! does, and the other rounds join it as soon as its nemesis has drawn a schedule.
+//! A *round* is one run of the test with a seed of its own. A *finding* stands for all failed
+//! rounds that have the same [`FailureCause`]. The first of those rounds is reported at once, and
+//! its schedule is then shrunk by *jobs*, which are further runs of the test.
+//!
+//! Only the test's body shows whether the test has a nemesis. So the first round begins as any
+//! attempt does. When its nemesis has drawn a schedule, the other threads start. If that never
+//! happens, the first round is reported as an ordinary attempt, and there is no campaign.
+//!
+//! Each thread repeats these steps: it waits for node slots, and then runs a job if a finding has
+//! one, or else a new round. When the time is over, only jobs are left. With two threads:
+//!
+//! ```text
+//! thread 1              thread 2
+//! round 1 begins        waits for the nemesis of round 1
+//! round 1 passes        round 2 panics at log.rs:329   a new finding: report it, and shrink it
+//! job of the finding    job of the finding             jobs come before rounds
+//! job of the finding    round 3 panics at log.rs:329   the same cause: only count it
+//! round 4 passes        round 5 passes
+//!                                                      the time is over
+//! ```
+//!
+//! The findings are the results of the test. A campaign without findings reports one of its rounds
+//! instead, with a summary of all rounds and with warnings about what no round has tested.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{mem, thread};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::setting;
 use peer_harness::event::RunNote;
 use peer_harness::outcome::AttemptOutcome;
-use peer_harness::run::nemesis::{CampaignContext, CampaignOutcome};
+use peer_harness::run::nemesis::{AttemptContext, CampaignContext, CampaignOutcome};
 use peer_report::campaign::{Campaign, State};
 use peer_report::problem::Problem;
 use peer_report::verdict::{ShouldPanic, TestVerdict};
 use peer_runtime::verdicts::pending_warning::WarningMessage;
 use peer_runtime::verdicts::warning::{IncidentPolicy, Warning};
 
-use super::agenda::Agenda;
-use super::attempt::conclude;
-use super::cause::Cause;
-use super::evidence::add_replay;
-use super::rerun::{Ran, Voice, discard};
-use super::shrinking::Shrinking;
+use super::attempt::finish_attempt;
+use super::cause::FailureCause;
+use super::run::{FinishedRun, RunMode, discard_outcome, run_test};
+use super::shrink_queue::ShrinkQueue;
+use super::shrinking::ShrinkSession;
 use super::tally::{PlayedRound, Tally};
 use crate::nemesis::{Effects, Fitness, Guide, Hunt, SHRINK, Sightings, Trial, shrink_limit};
 use crate::seed::Drawing;
 
-const OVERLONG: &str =
-    "it was longer than an ordinary run, and exceeded the `timetrap` of the test";
+const FIRST_ROUND: u32 = 1;
 
-pub(crate) fn campaign(harness: &CampaignContext<'_>) -> CampaignOutcome {
-    let attempting = &harness.attempt_context;
-    let is_guided = !setting::read_text("PEER_GUIDE").is_some_and(|text| setting::is_off(&text));
-    let summary = Campaign {
-        test: attempting.test.path(),
-        limit: harness.time_limit,
-        is_guided,
-        ..Campaign::default()
-    };
-    let rounds = Rounds {
-        harness,
-        since: Instant::now(),
-        guide: is_guided.then(Arc::default),
-        fitness: Arc::default(),
-        begun: AtomicU32::new(1),
-        tally: Mutex::new(Tally::new(summary)),
-        last: Mutex::default(),
-        agenda: Agenda::default(),
-        turn: Mutex::default(),
-    };
-    if attempting.test.should_panic != ShouldPanic::No {
-        rounds.fitness.get_or_init(|| Err("it expects a panic"));
+pub(crate) fn run_campaign(harness: &CampaignContext<'_>) -> CampaignOutcome {
+    let context = &harness.attempt_context;
+    let runner = CampaignRunner::new(harness);
+    if context.test.should_panic != ShouldPanic::No {
+        runner.fitness.get_or_init(|| Err("it expects a panic"));
     }
-    let mut expected = Expected::default();
-    let ordinary = thread::scope(|threads| {
-        let busy = rounds.agenda.busy();
+
+    let mut first_round = FirstRoundFacts::default();
+    let only_run = thread::scope(|threads| {
+        let active_run = runner.shrink_queue.begin_run();
         // If a thread cannot start, the campaign has fewer rounds at once.
-        let _ = thread::Builder::new().spawn_scoped(threads, || {
-            let Ok(seed) = *rounds.fitness.wait() else {
-                return;
-            };
-            rounds.publish(State::Running);
-            for _ in 1..harness.max_parallel_rounds {
-                let rounds = &rounds;
-                let _ = thread::Builder::new().spawn_scoped(threads, move || rounds.work(seed));
-            }
-        });
-        let _no_nemesis = NoNemesis(&rounds.fitness);
-        let first = Ran::new(
-            attempting,
-            Trial {
-                hunt: Some(rounds.hunt(true)),
-                ..Trial::default()
-            },
-            Voice::Loud,
-        );
-        let Some(&Ok(seed)) = rounds.fitness.get() else {
-            return Some(first);
+        let _ = thread::Builder::new().spawn_scoped(threads, || runner.start_workers(threads));
+
+        let _no_nemesis = NoNemesisGuard(&runner.fitness);
+        let trial = Trial {
+            hunt: Some(runner.hunt_for(FIRST_ROUND)),
+            ..Trial::default()
         };
-        expected = Expected {
-            policy: first.policy,
-            has_time: rounds.since.elapsed() < harness.time_limit / 2,
+        let run = run_test(context, trial, RunMode::Announced);
+        let Some(&Ok(first_seed)) = runner.fitness.get() else {
+            return Some(run);
         };
-        rounds.add(first, 1);
-        for doubt in rounds.untested(&expected) {
-            if let WarningMessage::TriggerNotFired(fault) = doubt {
-                attempting.send_note(RunNote::Campaign(format!(
-                    "the trigger `{fault}` has not fired in the first round"
-                )));
-            }
-        }
-        drop(busy);
+
+        first_round = runner.record_first_round(run);
+        drop(active_run);
         (harness.release_first_slots)();
-        rounds.work(seed);
+        runner.work(first_seed);
         None
     });
-    let Some(first) = ordinary else {
-        return CampaignOutcome::Campaign(rounds.end(&expected));
-    };
-    if let Some(Err(why)) = rounds
-        .fitness
-        .get()
-        .filter(|_| first.trial.plan.get().is_some())
-    {
-        attempting.send_note(RunNote::Campaign(format!(
-            "PEER_CAMPAIGN runs this test only once, because {why}"
-        )));
+
+    match only_run {
+        Some(run) => CampaignOutcome::Ordinary(Box::new(runner.finish_only_run(run))),
+        None => CampaignOutcome::Campaign(runner.finish(&first_round)),
     }
-    CampaignOutcome::Ordinary(Box::new(conclude(first, attempting)))
 }
 
-/// Ends the wait for a nemesis when it is dropped, even in a panic.
-struct NoNemesis<'a>(&'a Fitness);
+/// Records on drop that the test has no nemesis, unless its nemesis has begun. That ends the wait
+/// in [`CampaignRunner::start_workers`], even if the first round panics.
+struct NoNemesisGuard<'a>(&'a Fitness);
 
-impl Drop for NoNemesis<'_> {
+impl Drop for NoNemesisGuard<'_> {
     fn drop(&mut self) {
         self.0.get_or_init(|| Err("it has no nemesis"));
     }
 }
 
-struct Rounds<'a> {
+/// The state that the threads of a campaign share.
+struct CampaignRunner<'a> {
     harness: &'a CampaignContext<'a>,
-    since: Instant,
+    started_at: Instant,
+    /// Learns the events of the nodes from each round. `None` if `PEER_GUIDE` is off.
     guide: Option<Arc<Mutex<Guide>>>,
+    /// The seed of the first round, or the reason why the test cannot run in rounds.
     fitness: Arc<Fitness>,
-    begun: AtomicU32,
+    rounds_begun: AtomicU32,
     tally: Mutex<Tally>,
-    /// The round that stands for a campaign without findings.
-    last: Mutex<Option<Last>>,
-    agenda: Agenda,
-    /// Held while a round waits for slots, so that each test waits with only one round.
-    turn: Mutex<()>,
+    /// The round that is reported if the campaign has no findings.
+    representative: Mutex<Option<RepresentativeRound>>,
+    shrink_queue: ShrinkQueue,
+    /// Held while a thread waits for node slots, so that each test waits with only one round.
+    slot_wait: Mutex<()>,
 }
 
 /// What the first round has shown about the test.
 #[derive(Default)]
-struct Expected {
+struct FirstRoundFacts {
     policy: IncidentPolicy,
-    /// Whether the campaign is long enough for a second round.
-    has_time: bool,
+    leaves_time_for_second_round: bool,
 }
 
-struct Last {
+struct RepresentativeRound {
     outcome: AttemptOutcome,
     verdict: TestVerdict,
 }
 
-impl Rounds<'_> {
-    fn hunt(&self, is_first: bool) -> Hunt {
+/// The warnings about the campaign as a whole, without those that the test allows.
+#[derive(Default)]
+struct CampaignWarnings {
+    lines: Vec<String>,
+    fails_test: bool,
+}
+
+impl CampaignWarnings {
+    fn add(&mut self, line: String, effect: WarningEffect) {
+        if effect != WarningEffect::Ignored {
+            self.lines.push(line);
+        }
+        self.fails_test |= effect == WarningEffect::FailsTest;
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum WarningEffect {
+    Ignored,
+    Printed,
+    FailsTest,
+}
+
+/// Applies the test's `allow` and `strict` to a warning about the campaign as a whole.
+fn judge_warning(kind: Warning, policy: IncidentPolicy) -> WarningEffect {
+    if policy.allows(kind) {
+        WarningEffect::Ignored
+    } else if policy.is_strict {
+        WarningEffect::FailsTest
+    } else {
+        WarningEffect::Printed
+    }
+}
+
+// Running rounds and jobs.
+impl<'a> CampaignRunner<'a> {
+    fn new(harness: &'a CampaignContext<'a>) -> Self {
+        let is_guided =
+            !setting::read_text("PEER_GUIDE").is_some_and(|text| setting::is_off(&text));
+        let summary = Campaign {
+            test: harness.attempt_context.test.path(),
+            limit: harness.time_limit,
+            is_guided,
+            ..Campaign::default()
+        };
+
+        Self {
+            harness,
+            started_at: Instant::now(),
+            guide: is_guided.then(Arc::default),
+            fitness: Arc::default(),
+            rounds_begun: AtomicU32::new(FIRST_ROUND),
+            tally: Mutex::new(Tally::new(summary)),
+            representative: Mutex::default(),
+            shrink_queue: ShrinkQueue::default(),
+            slot_wait: Mutex::default(),
+        }
+    }
+
+    fn context(&self) -> &AttemptContext<'a> {
+        &self.harness.attempt_context
+    }
+
+    fn time_left(&self) -> Duration {
+        let elapsed = self.started_at.elapsed();
+        self.harness.time_limit.saturating_sub(elapsed)
+    }
+
+    /// Whether the campaign must end early, because a round has skipped the test, or because the
+    /// harness is stopping.
+    fn is_stopped(&self) -> bool {
+        let has_skipped = self
+            .representative
+            .lock()
+            .as_ref()
+            .is_some_and(|round| round.verdict.is_skip());
+        has_skipped || (self.context().should_stop)()
+    }
+
+    fn hunt_for(&self, round: u32) -> Hunt {
         Hunt {
-            is_first,
+            is_first: round == FIRST_ROUND,
             guide: self.guide.clone(),
             log: Mutex::default(),
             fitness: Arc::clone(&self.fitness),
         }
     }
 
-    fn time_left(&self) -> Duration {
-        self.harness.time_limit.saturating_sub(self.since.elapsed())
+    /// Waits for the nemesis of the first round, and then starts the other threads.
+    fn start_workers<'scope>(&'scope self, threads: &'scope thread::Scope<'scope, '_>) {
+        let Ok(first_seed) = *self.fitness.wait() else {
+            return;
+        };
+        self.publish_summary(State::Running);
+
+        // The thread of the first round becomes a worker, too.
+        for _ in 1..self.harness.max_parallel_rounds {
+            // If a thread cannot start, the campaign has fewer rounds at once.
+            let _ = thread::Builder::new().spawn_scoped(threads, move || self.work(first_seed));
+        }
     }
 
-    fn is_stopped(&self) -> bool {
-        let has_skipped = self
-            .last
-            .lock()
-            .as_ref()
-            .is_some_and(|last| last.verdict.is_skip());
-        has_skipped || (self.harness.attempt_context.should_stop)()
-    }
-
-    /// Makes one run after the other. `first` is the seed of the first round.
-    fn work(&self, first: u64) {
-        let attempting = &self.harness.attempt_context;
+    /// Runs jobs and rounds, one after the other, until there are no more.
+    fn work(&self, first_seed: u64) {
         loop {
-            let turn = self.turn.lock();
-            let has_work =
-                !self.is_stopped() && (!self.time_left().is_zero() || self.agenda.wait_for_job());
-            let Some(_slots) = has_work
-                .then(self.harness.acquire_slots)
-                .flatten()
-                .filter(|_| !self.is_stopped())
-            else {
+            let slot_wait = self.slot_wait.lock();
+            if !self.wait_for_work() {
+                return;
+            }
+            let Some(_slots) = (self.harness.acquire_slots)() else {
                 return;
             };
-            let (_busy, job) = (self.agenda.busy(), self.agenda.take());
-            drop(turn);
-            if let Some((shrinking, job)) = job {
-                shrinking.run(job, attempting, &drop);
-                self.publish(State::Running);
+            // The campaign may have been stopped during the wait for the slots.
+            if self.is_stopped() {
+                return;
+            }
+
+            let _active_run = self.shrink_queue.begin_run();
+            let job = self.shrink_queue.take_job();
+            drop(slot_wait);
+
+            if let Some((session, job)) = job {
+                session.run_job(job, self.context(), &|_progress| {});
+                self.publish_summary(State::Running);
             } else if !self.time_left().is_zero() {
-                let round = self.begun.fetch_add(1, Ordering::Relaxed) + 1;
-                let seed = Drawing::Combined.of_round(first, round);
-                let trial = Trial {
-                    round_seed: Some(seed),
-                    hunt: Some(self.hunt(false)),
-                    ..Trial::default()
-                };
-                self.add(Ran::new(attempting, trial, Voice::Quiet), round);
+                self.run_round(first_seed);
             }
         }
     }
 
-    /// Returns for how long a new finding is shrunk. A late one gets some time beyond the end of
-    /// the campaign.
-    fn shrinking_time(&self) -> Option<Duration> {
-        let wanted = if setting::read_text("PEER_SHRINK").is_some() {
-            shrink_limit().ok()??
+    /// Returns whether there is a round or a job to run. Waits only after the time for rounds is
+    /// over, when a run on another thread may still lead to a job.
+    fn wait_for_work(&self) -> bool {
+        if self.is_stopped() {
+            return false;
+        }
+        if !self.time_left().is_zero() {
+            return true;
+        }
+        self.shrink_queue.wait_for_job()
+    }
+
+    fn run_round(&self, first_seed: u64) {
+        let round = self.rounds_begun.fetch_add(1, Ordering::Relaxed) + 1;
+        let trial = Trial {
+            round_seed: Some(Drawing::Combined.of_round(first_seed, round)),
+            hunt: Some(self.hunt_for(round)),
+            ..Trial::default()
+        };
+
+        let run = run_test(self.context(), trial, RunMode::Quiet);
+        self.record_round(run, round);
+    }
+}
+
+// Recording a round that has ended.
+impl CampaignRunner<'_> {
+    fn record_first_round(&self, run: FinishedRun) -> FirstRoundFacts {
+        let facts = FirstRoundFacts {
+            policy: run.policy,
+            leaves_time_for_second_round: self.started_at.elapsed() < self.harness.time_limit / 2,
+        };
+        self.record_round(run, FIRST_ROUND);
+
+        for message in self.untested() {
+            let effect = judge_warning(Warning::for_message(&message), facts.policy);
+            if effect != WarningEffect::Ignored
+                && let WarningMessage::TriggerNotFired(fault) = message
+            {
+                self.context().send_note(RunNote::Campaign(format!(
+                    "the trigger `{fault}` has not fired in the first round"
+                )));
+            }
+        }
+        facts
+    }
+
+    fn record_round(&self, mut run: FinishedRun, round: u32) {
+        let is_inconclusive = is_inconclusive(&run, round);
+        if is_inconclusive && let Some(why) = why_inconclusive(&run) {
+            let text = format!("round {round} of the campaign was inconclusive: {why}");
+            run.notes.push(RunNote::Warning(text));
+        }
+        self.send_new_notes(mem::take(&mut run.notes));
+
+        if run.verdict == TestVerdict::Interrupted {
+            self.keep_as_representative(run);
+            return;
+        }
+
+        let has_failed = run.cause.is_some() && !is_inconclusive;
+        self.learn_and_count(&mut run, round, has_failed);
+
+        if has_failed {
+            self.record_failure(run, round);
+        } else if is_inconclusive {
+            discard_outcome(run.outcome, self.context());
         } else {
-            SHRINK
-        };
-        let end = self
-            .harness
-            .time_limit
-            .saturating_add(SHRINK.min(self.harness.time_limit / 2));
-        Some(wanted.min(end.saturating_sub(self.since.elapsed())))
+            self.keep_as_representative(run);
+        }
+        self.publish_summary(State::Running);
     }
 
-    /// Counts a round that has ended.
-    fn add(&self, mut ran: Ran, round: u32) {
-        let attempting = &self.harness.attempt_context;
-        // A round may have so many faults that few operations succeed. That is no defect of the
-        // system. Nor is it one that the test's time limit does not suffice for a longer run than
-        // the test has asked for.
-        let is_overlong = matches!(
-            ran.cause,
-            Some(Cause::InTest {
-                verdict: TestVerdict::TimedOut(_),
-                ..
-            })
-        ) && ran.trial.plan.get().is_some_and(|plan| plan.is_long);
-        let is_inconclusive = round > 1 && (ran.cause == Some(Cause::Inconclusive) || is_overlong);
-        if let Some(problem) = ran
-            .outcome
-            .attempt
-            .problem
-            .as_ref()
-            .filter(|_| is_inconclusive)
-        {
-            let why = if is_overlong {
-                OVERLONG
-            } else {
-                problem.message().lines().next().unwrap_or_default()
-            };
-            ran.notes.push(RunNote::Warning(format!(
-                "round {round} of the campaign was inconclusive: {why}"
-            )));
-        }
-        for note in std::mem::take(&mut ran.notes) {
-            match &note {
-                RunNote::Warning(text) | RunNote::Problem(text)
-                    if !self.tally.lock().warn(text) => {}
-                _ => attempting.send_note(note),
+    /// Sends the notes of a round, except the warnings and problems that repeat an earlier one.
+    fn send_new_notes(&self, notes: Vec<RunNote>) {
+        for note in notes {
+            if let RunNote::Warning(text) | RunNote::Problem(text) = &note {
+                let is_new = self.tally.lock().count_warning(text);
+                if !is_new {
+                    continue;
+                }
             }
+            self.context().send_note(note);
         }
-        if ran.verdict == TestVerdict::Interrupted {
-            return self.stand_in(ran);
-        }
-        // The lines of a crash report are rare, but no events of a working server.
-        let has_crashed = matches!(ran.cause, Some(Cause::InNode(_) | Cause::Exit(_)));
-        let log = ran
-            .trial
-            .hunt
-            .as_ref()
-            .filter(|_| !has_crashed)
-            .map(|hunt| std::mem::take(&mut *hunt.log.lock()));
-        let injected = ran.trial.effective();
-        let sightings = Sightings::of(log.unwrap_or_default(), &injected);
-        self.guide
-            .iter()
-            .for_each(|guide| guide.lock().learn(&sightings, &injected));
-        let effects = Effects {
-            has_passed: ran.verdict.is_ok(),
-            caveats: std::mem::take(&mut ran.caveats),
-            had_overlap: ran.trial.had_overlap(),
-        };
-        self.tally.lock().untested.add(effects, round == 1);
-        let faults = injected
-            .iter()
-            .map(|injection| injection.circumstances())
-            .collect();
-        let has_failed = ran.cause.is_some() && !is_inconclusive;
-        self.tally.lock().count(PlayedRound {
-            faults,
-            events: sightings.counts(),
-            operations: ran.trial.operations(),
-            has_failed,
-        });
-        match &ran.cause {
-            Some(_) if is_inconclusive => discard(ran.outcome, attempting),
-            Some(_) => self.failed(ran, round),
-            None => self.stand_in(ran),
-        }
-        self.publish(State::Running);
     }
 
-    /// Keeps the outcome of a round that is no finding, in case that it is the last.
-    fn stand_in(&self, ran: Ran) {
-        let mut last = self.last.lock();
-        if last.as_ref().is_some_and(|last| !last.verdict.is_ok()) {
-            return discard(ran.outcome, &self.harness.attempt_context);
-        }
-        *last = Some(Last {
-            outcome: ran.outcome,
-            verdict: ran.verdict,
-        });
-    }
-
-    /// Reports a failure if its cause is new. Its bundle is written before the shrinking, which an
-    /// interrupt may end.
-    fn failed(&self, mut ran: Ran, round: u32) {
-        let (attempting, seed) = (
-            &self.harness.attempt_context,
-            ran.trial.seed.get().copied().or(ran.trial.round_seed),
+    /// Gives the events and the faults of a round to the guide and to the tally.
+    fn learn_and_count(&self, run: &mut FinishedRun, round: u32, has_failed: bool) {
+        // The guide looks for the rare events of a working server. The lines of a crash report are
+        // rare too, so the log of a round with a crash is left out.
+        let has_crashed = matches!(
+            run.cause,
+            Some(FailureCause::InNode(_) | FailureCause::Exit(_))
         );
-        let mut tally = self.tally.lock();
-        let found = ran
-            .cause
-            .as_ref()
-            .and_then(|it| tally.find(it, round, seed.unwrap_or_default(), self.since.elapsed()));
-        let Some(index) = found else {
-            return (drop(tally), discard(ran.outcome, attempting)).1;
+        let log = match &run.trial.hunt {
+            Some(hunt) if !has_crashed => mem::take(&mut *hunt.log.lock()),
+            _ => Default::default(),
         };
-        ran.file
-            .into_iter()
-            .for_each(|file| add_replay(&mut ran.outcome, attempting.test, &ran.trial, file, true));
-        if let Some(shrinking) = self
-            .shrinking_time()
-            .and_then(|time| Shrinking::of(&ran, time))
-        {
-            self.agenda.add(index, shrinking);
+        let injections = run.trial.effective();
+        let sightings = Sightings::of(log, &injections);
+        if let Some(guide) = &self.guide {
+            guide.lock().learn(&sightings, &injections);
         }
-        // The lock keeps the findings in the order of their results.
-        tally.summary.findings[index].headline =
-            (self.harness.report)(ran.outcome, ran.verdict, Some(round));
+
+        let effects = Effects {
+            has_passed: run.verdict.is_ok(),
+            caveats: mem::take(&mut run.fault_warnings),
+            had_overlap: run.trial.had_overlap(),
+        };
+        let is_first = round == FIRST_ROUND;
+        self.tally.lock().untested.add(effects, is_first);
+
+        let played = PlayedRound {
+            faults: injections
+                .iter()
+                .map(|injection| injection.circumstances())
+                .collect(),
+            events: sightings.counts(),
+            operations: run.trial.operations(),
+            has_failed,
+        };
+        self.tally.lock().count_round(played);
     }
 
-    fn publish(&self, state: State) -> String {
-        let summary = &mut self.tally.lock().summary;
-        (summary.state, summary.took) = (state, self.since.elapsed());
-        self.agenda.retain(|index, shrinking| {
+    /// Keeps the outcome of a round that has not failed, in place of that of an earlier round. A
+    /// skipped or interrupted round is never replaced, because it decides the campaign's verdict.
+    fn keep_as_representative(&self, run: FinishedRun) {
+        let mut representative = self.representative.lock();
+        let is_decided = representative
+            .as_ref()
+            .is_some_and(|round| !round.verdict.is_ok());
+
+        if is_decided {
+            discard_outcome(run.outcome, self.context());
+        } else {
+            *representative = Some(RepresentativeRound {
+                outcome: run.outcome,
+                verdict: run.verdict,
+            });
+        }
+    }
+
+    /// Counts a failure, and reports it if its cause is new. Its bundle is written before the
+    /// shrinking, which an interrupt may end.
+    fn record_failure(&self, mut run: FinishedRun, round: u32) {
+        let seed = run.trial.seed.get().copied().or(run.trial.round_seed);
+        let seed = seed.unwrap_or_default();
+
+        // The lock is held until the finding is reported, so that the summary lists the findings in
+        // the order of their results.
+        let mut tally = self.tally.lock();
+        let new_finding = match &run.cause {
+            Some(cause) => tally.count_failure(cause, round, seed, self.started_at.elapsed()),
+            None => None,
+        };
+        let Some(index) = new_finding else {
+            drop(tally);
+            discard_outcome(run.outcome, self.context());
+            return;
+        };
+
+        let can_shrink = true;
+        run.add_replay_command(self.context(), can_shrink);
+        if let Some(limit) = self.time_for_shrinking()
+            && let Some(session) = ShrinkSession::new(&run, limit)
+        {
+            self.shrink_queue.add(index, session);
+        }
+
+        let headline = (self.harness.report)(run.outcome, run.verdict, Some(round));
+        tally.summary.findings[index].headline = headline;
+    }
+
+    /// Returns for how long a new finding is shrunk, or `None` if `PEER_SHRINK` is off. A late
+    /// finding may prolong the campaign by up to half of its time.
+    fn time_for_shrinking(&self) -> Option<Duration> {
+        let wanted = match setting::read_text("PEER_SHRINK") {
+            Some(_) => shrink_limit().ok().flatten()?,
+            None => SHRINK,
+        };
+
+        let overtime = SHRINK.min(self.harness.time_limit / 2);
+        let total_time = self.harness.time_limit.saturating_add(overtime);
+        let available = total_time.saturating_sub(self.started_at.elapsed());
+        Some(wanted.min(available))
+    }
+
+    /// Updates the summary, and sends it to the reporter. Returns the summary as one line of text.
+    ///
+    /// Also removes the findings whose shrinking is over from the queue.
+    fn publish_summary(&self, state: State) -> String {
+        let mut tally = self.tally.lock();
+        let summary = &mut tally.summary;
+        summary.state = state;
+        summary.took = self.started_at.elapsed();
+
+        self.shrink_queue.retain(|index, session| {
             let finding = &mut summary.findings[index];
-            finding.is_shrinking = state == State::Running && !shrinking.is_over();
-            finding.shrunk = Some(shrinking.result());
+            finding.is_shrinking = state == State::Running && !session.is_over();
+            finding.shrunk = Some(session.result());
             finding.is_shrinking
         });
-        summary.seed = self.fitness.wait().unwrap_or_default();
+        summary.seed = self.first_seed();
+
         self.harness.publish_summary(summary.clone());
         summary.line()
     }
 
-    /// Returns what no round has tested so far, unless the test expects that.
-    fn untested(&self, expected: &Expected) -> Vec<WarningMessage> {
-        let is_expected =
-            |doubt: &WarningMessage| expected.policy.allows(Warning::for_message(doubt));
-        self.tally
-            .lock()
-            .untested
-            .doubts()
-            .iter()
-            .filter(|doubt| !is_expected(doubt))
-            .cloned()
-            .collect()
+    fn first_seed(&self) -> u64 {
+        self.fitness.wait().unwrap_or_default()
     }
 
-    /// Returns the warnings about what the whole campaign has not tested.
-    fn doubts(&self, expected: &Expected) -> Vec<String> {
-        let mut lines: Vec<_> = self
-            .untested(expected)
-            .iter()
-            .map(|it| format!("warning ({}): {it}", Warning::for_message(it)))
-            .collect();
-        let has_starved = self.time_left().is_zero()
-            && self.tally.lock().summary.findings.is_empty()
-            && expected.has_time
-            && self.begun.load(Ordering::Relaxed) == 1;
-        if has_starved && !expected.policy.allows(Warning::Fault) {
-            lines.push(
-                "the campaign had only one round, because other tests held the node slots; raise \
-                 PEER_JOBS"
-                    .into(),
-            );
+    /// Returns the warnings about what no round has tested so far.
+    fn untested(&self) -> Vec<WarningMessage> {
+        self.tally.lock().untested.doubts().to_vec()
+    }
+}
+
+/// Whether a round has failed without showing a defect of the system.
+///
+/// The first round is an ordinary run, so each of its failures counts. A later round may have so
+/// many faults that few operations succeed, or be too long for the test's time limit.
+fn is_inconclusive(run: &FinishedRun, round: u32) -> bool {
+    round > FIRST_ROUND && (run.cause == Some(FailureCause::Inconclusive) || is_overlong(run))
+}
+
+/// Whether a round was longer than the test has asked for, and has timed out.
+fn is_overlong(run: &FinishedRun) -> bool {
+    let has_timed_out = matches!(
+        run.cause,
+        Some(FailureCause::InTest {
+            verdict: TestVerdict::TimedOut(_),
+            ..
+        })
+    );
+    has_timed_out && run.trial.plan.get().is_some_and(|plan| plan.is_long)
+}
+
+fn why_inconclusive(run: &FinishedRun) -> Option<&str> {
+    let problem = run.outcome.attempt.problem.as_ref()?;
+    if is_overlong(run) {
+        Some("it was longer than an ordinary run, and exceeded the `timetrap` of the test")
+    } else {
+        Some(problem.message().lines().next().unwrap_or_default())
+    }
+}
+
+// Reporting the result, after all threads have ended.
+impl CampaignRunner<'_> {
+    /// Finishes the first round as an ordinary attempt, because the test cannot run in rounds.
+    fn finish_only_run(&self, run: FinishedRun) -> AttemptOutcome {
+        let has_nemesis = run.trial.plan.get().is_some();
+        if has_nemesis && let Some(Err(why)) = self.fitness.get() {
+            self.context().send_note(RunNote::Campaign(format!(
+                "PEER_CAMPAIGN runs this test only once, because {why}"
+            )));
         }
-        lines
+        finish_attempt(run, self.context())
     }
 
-    /// Reports the campaign's result, unless its findings are its results.
-    fn end(&self, expected: &Expected) -> TestVerdict {
-        let (attempting, last, lines) = (
-            &self.harness.attempt_context,
-            self.last.lock().take(),
-            self.doubts(expected),
-        );
-        lines
-            .iter()
-            .for_each(|line| _ = self.tally.lock().warn(line));
-        let is_interrupted = last
+    /// Returns the verdict of the campaign. Also reports its result, unless it has findings, which
+    /// are already reported.
+    fn finish(&self, first_round: &FirstRoundFacts) -> TestVerdict {
+        let representative = self.representative.lock().take();
+        let warnings = self.final_warnings(first_round);
+        for line in &warnings.lines {
+            self.tally.lock().count_warning(line);
+        }
+
+        let is_interrupted = representative
             .as_ref()
-            .is_some_and(|last| last.verdict == TestVerdict::Interrupted);
+            .is_some_and(|round| round.verdict == TestVerdict::Interrupted);
         let state = if self.time_left().is_zero() && !is_interrupted {
             State::Over
         } else {
             State::Stopped
         };
-        let has_findings = !self.tally.lock().summary.findings.is_empty();
-        match last {
-            Some(Last {
-                mut outcome,
-                verdict,
-            }) if !has_findings
-                && verdict.is_ok()
-                && expected.policy.is_strict
-                && !lines.is_empty() =>
-            {
-                let (hint, round) = (
-                    Warning::hint(&[Warning::Fault]),
-                    self.begun.load(Ordering::Relaxed),
-                );
-                let mut tally = self.tally.lock();
-                tally.find(
-                    &Cause::Warned(hint.clone()),
-                    round,
-                    self.fitness.wait().unwrap_or_default(),
-                    self.since.elapsed(),
-                );
-                outcome.attempt.problem = Some(Problem::Warned {
-                    lines,
-                    hint,
-                    locations: Vec::new(),
-                });
-                tally.summary.findings[0].headline =
-                    (self.harness.report)(outcome, TestVerdict::Failed, Some(round));
+
+        let has_findings = self.has_findings();
+        match representative {
+            Some(round) if !has_findings && round.verdict.is_ok() && warnings.fails_test => {
+                self.report_warnings_as_finding(round.outcome, warnings.lines);
             }
-            Some(Last {
-                mut outcome,
-                verdict,
-            }) if !has_findings => {
-                if verdict.is_ok() {
-                    lines
-                        .into_iter()
-                        .for_each(|line| attempting.send_note(RunNote::Warning(line)));
-                    let warnings = self
-                        .tally
-                        .lock()
-                        .summary
-                        .warnings
-                        .iter()
-                        .map(|(text, _)| text.clone())
-                        .collect();
-                    (outcome.attempt.comments, outcome.attempt.took) =
-                        (warnings, self.since.elapsed());
+            Some(round) if !has_findings => {
+                return self.report_representative(round, warnings.lines, state);
+            }
+            unreported => {
+                self.send_warnings(warnings.lines);
+                if let Some(round) = unreported {
+                    discard_outcome(round.outcome, self.context());
                 }
-                outcome.attempt.comments.push(self.publish(state));
-                (self.harness.report)(outcome, verdict.clone(), None);
-                return verdict;
-            }
-            last => {
-                lines
-                    .into_iter()
-                    .for_each(|line| attempting.send_note(RunNote::Warning(line)));
-                last.into_iter()
-                    .for_each(|last| discard(last.outcome, attempting));
             }
         }
-        self.publish(state);
+
+        self.publish_summary(state);
         TestVerdict::Failed
+    }
+
+    fn has_findings(&self) -> bool {
+        !self.tally.lock().summary.findings.is_empty()
+    }
+
+    /// Returns the warnings about what the whole campaign has not tested.
+    fn final_warnings(&self, first_round: &FirstRoundFacts) -> CampaignWarnings {
+        let mut warnings = CampaignWarnings::default();
+        for message in self.untested() {
+            let kind = Warning::for_message(&message);
+            let line = format!("warning ({kind}): {message}");
+            warnings.add(line, judge_warning(kind, first_round.policy));
+        }
+
+        let got_no_further_slots = self.time_left().is_zero()
+            && !self.has_findings()
+            && first_round.leaves_time_for_second_round
+            && self.rounds_begun.load(Ordering::Relaxed) == FIRST_ROUND;
+        if got_no_further_slots {
+            let line = "the campaign had only one round, because other tests held the node slots; \
+                        raise PEER_JOBS";
+            let effect = judge_warning(Warning::Fault, first_round.policy);
+            warnings.add(line.to_owned(), effect);
+        }
+        warnings
+    }
+
+    fn send_warnings(&self, lines: Vec<String>) {
+        for line in lines {
+            self.context().send_note(RunNote::Warning(line));
+        }
+    }
+
+    /// Fails a strict test whose rounds have all passed. The warnings become the only finding, and
+    /// `outcome` is that of a round that has passed.
+    fn report_warnings_as_finding(&self, mut outcome: AttemptOutcome, lines: Vec<String>) {
+        let hint = Warning::hint(&[Warning::Fault]);
+        let cause = FailureCause::Warned(hint.clone());
+        let round = self.rounds_begun.load(Ordering::Relaxed);
+
+        let mut tally = self.tally.lock();
+        tally.count_failure(&cause, round, self.first_seed(), self.started_at.elapsed());
+        outcome.attempt.problem = Some(Problem::Warned {
+            lines,
+            hint,
+            locations: Vec::new(),
+        });
+        let headline = (self.harness.report)(outcome, TestVerdict::Failed, Some(round));
+        tally.summary.findings[0].headline = headline;
+    }
+
+    /// Reports one round as the result of a campaign without findings, and returns its verdict.
+    fn report_representative(
+        &self,
+        round: RepresentativeRound,
+        warnings: Vec<String>,
+        state: State,
+    ) -> TestVerdict {
+        let mut outcome = round.outcome;
+        if round.verdict.is_ok() {
+            self.send_warnings(warnings);
+            // The result describes the whole campaign, and not this one round.
+            outcome.attempt.comments = self.tally.lock().warning_texts();
+            outcome.attempt.took = self.started_at.elapsed();
+        }
+
+        let summary_line = self.publish_summary(state);
+        outcome.attempt.comments.push(summary_line);
+        (self.harness.report)(outcome, round.verdict.clone(), None);
+        round.verdict
     }
 }

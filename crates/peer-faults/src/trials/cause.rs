@@ -1,4 +1,4 @@
-//! Decides whether two failures are the same. The shrinker and a campaign ask this.
+//! Decides whether two failures are the same. The shrinker and a campaign compare failures.
 //!
 //! One bug can fail a test at several lines: a panic in a node may show as a stall, or as an error
 //! of the last reads. So the test's own line counts only if nothing earlier is known.
@@ -13,17 +13,20 @@ use peer_runtime::verdicts::incident::Incident;
 use crate::history::Verdict;
 use crate::nemesis::Trial;
 
+/// Why a run has failed. Two failures are the same if their causes are equal. The first variant
+/// that applies is used.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Cause {
+pub(super) enum FailureCause {
     /// A node panicked, crashed or deadlocked here.
     InNode(Location),
     /// A node went down with this status, at an unknown place.
     Exit(String),
     InvalidHistory,
+    /// Strict mode has forbidden warnings. The text is the hint of that failure, which is equal for
+    /// the same kinds of warnings.
+    Warned(String),
     /// The check of a history was vacuous or undecided.
     Inconclusive,
-    /// Strict mode has forbidden warnings. The text is equal for the same kinds of warnings.
-    Warned(String),
     InTest {
         verdict: TestVerdict,
         location: Option<Location>,
@@ -33,40 +36,58 @@ pub(super) enum Cause {
     },
 }
 
-impl Cause {
-    /// The histories of the attempt must have been added to it.
-    pub(super) fn of(attempt: &Attempt, verdict: TestVerdict, trial: &Trial) -> Self {
-        let (problem, crash) = (attempt.problem.as_ref(), trial.crash.get());
-        let diagnosis = attempt
+impl FailureCause {
+    /// Finds the cause of a failed attempt, to which its histories must already have been added.
+    pub(super) fn find(attempt: &Attempt, verdict: TestVerdict, trial: &Trial) -> Self {
+        let crash = trial.crash.get();
+        let proven_cause = attempt
             .diagnosis()
             .cause
             .filter(|cause| cause.class() == Class::Proof);
-        let proof = diagnosis.as_ref().and_then(|cause| cause.head());
-        let site = proof.and_then(|proof| Some(proof.sites().first()?.1.clone()));
-        if let Some(location) = site
+        let proof = proven_cause.as_ref().and_then(|cause| cause.head());
+
+        let location_in_node = proof
+            .and_then(first_location)
             .or_else(|| crash?.location())
-            .or_else(|| named_in_node(attempt))
-        {
+            .or_else(|| node_location_in_problem(attempt));
+        if let Some(location) = location_in_node {
             return Self::InNode(location);
         }
-        match (crash.map(|crash| &crash.incident), proof, problem) {
-            (Some(Incident::Exit(exit)), ..) => Self::Exit(exit.ending.exit.to_string()),
-            (_, Some(Finding::Exit(exit)), _) => Self::Exit(exit.status.clone()),
-            _ if !attempt.bundle.violation.headline.is_empty() => Self::InvalidHistory,
-            (.., Some(Problem::Warned { hint, .. })) => Self::Warned(hint.clone()),
-            (.., Some(problem)) if is_inconclusive(problem, trial) => Self::Inconclusive,
-            _ => Self::InTest {
+
+        if let Some(crash) = crash
+            && let Incident::Exit(exit) = &crash.incident
+        {
+            return Self::Exit(exit.ending.exit.to_string());
+        }
+        if let Some(Finding::Exit(exit)) = proof {
+            return Self::Exit(exit.status.clone());
+        }
+        if !attempt.bundle.violation.headline.is_empty() {
+            return Self::InvalidHistory;
+        }
+
+        match attempt.problem.as_ref() {
+            Some(Problem::Warned { hint, .. }) => Self::Warned(hint.clone()),
+            Some(problem) if is_inconclusive_check(problem, trial) => Self::Inconclusive,
+            problem => Self::InTest {
                 verdict,
                 location: problem.and_then(Problem::location).cloned(),
                 is_timeout: problem
                     .and_then(Problem::own_error)
-                    .is_some_and(|own| own.is_timeout),
+                    .is_some_and(|error| error.is_timeout),
             },
         }
     }
 }
 
-fn is_inconclusive(problem: &Problem, trial: &Trial) -> bool {
+fn first_location(finding: &Finding) -> Option<Location> {
+    let sites = finding.sites();
+    let &(_, location) = sites.first()?;
+    Some(location.clone())
+}
+
+/// Whether `problem` is the error of a vacuous or undecided check of one of the trial's histories.
+fn is_inconclusive_check(problem: &Problem, trial: &Trial) -> bool {
     trial
         .histories
         .lock()
@@ -78,20 +99,22 @@ fn is_inconclusive(problem: &Problem, trial: &Trial) -> bool {
         })
 }
 
-/// Returns the location in a node that the failure itself names, if it is that node's panic or
-/// crash.
-fn named_in_node(attempt: &Attempt) -> Option<Location> {
+/// Returns the location in a node that the test's failure names, if that failure is the node's
+/// panic or crash.
+fn node_location_in_problem(attempt: &Attempt) -> Option<Location> {
     let problem = attempt.problem.as_ref()?.innermost();
-    let is_of_node = matches!(problem, Problem::UnnoticedCrash(_) | Problem::Warned { .. });
-    let named = problem
+    let is_about_node = matches!(problem, Problem::UnnoticedCrash(_) | Problem::Warned { .. });
+    let is_explained = attempt
+        .evidence
+        .as_ref()
+        .is_some_and(|evidence| evidence.symptom.is_explained);
+    if !is_about_node && !is_explained {
+        return None;
+    }
+
+    // The problem's own location is in the test.
+    problem
         .locations()
         .into_iter()
-        .find(|location| Some(location) != problem.location());
-    named.filter(|_| {
-        is_of_node
-            || attempt
-                .evidence
-                .as_ref()
-                .is_some_and(|evidence| evidence.symptom.is_explained)
-    })
+        .find(|location| Some(location) != problem.location())
 }

@@ -5,7 +5,6 @@ use peer_harness::outcome::AttemptOutcome;
 use peer_harness::private::Test;
 use peer_report::campaign::counted;
 use peer_report::facts::replay::{NEMESIS, Replay};
-use peer_report::problem::Problem;
 use peer_runtime::scope::{BundleAttachment, Scope};
 
 use crate::histories;
@@ -19,97 +18,120 @@ pub(crate) fn add_evidence(outcome: &mut AttemptOutcome, scope: &Scope) {
     }
 }
 
-/// Also checks the histories that the test did not check before it failed. Returns the name of the
-/// file that repeats the faults best, if a nemesis has run.
+/// Adds the histories, the seeds and the schedule of `trial`. Also checks the histories that the
+/// test did not check before it failed.
+///
+/// Returns the name of the file that repeats the faults best, if a nemesis has run.
 pub(super) fn add_trial(outcome: &mut AttemptOutcome, trial: &Trial) -> Option<&'static str> {
     let histories = trial.histories.lock().clone();
-    let is_interrupted = matches!(
-        outcome.attempt.problem.as_ref().map(Problem::innermost),
-        Some(Problem::Interrupted)
-    );
-    histories::add(outcome, &histories, !is_interrupted);
-    if let Some((crash, problem)) = trial.crash.get().zip(outcome.attempt.problem.as_ref()) {
-        // The error of the nemesis says which node has panicked, and where.
-        let is_failure = crash
-            .to_string()
-            .lines()
-            .next()
-            .is_some_and(|line| problem.message().contains(line));
-        outcome
-            .attempt
-            .evidence
-            .iter_mut()
-            .for_each(|evidence| evidence.symptom.is_explained |= is_failure);
+    histories::add_to_outcome(outcome, &histories);
+    mark_crash_as_explained(outcome, trial);
+    add_client_seed(outcome, trial);
+
+    let plan = trial.plan.get()?;
+    outcome.seed = plan.seed.or(outcome.seed);
+    outcome.attempt.comments.push(describe_faults(trial, plan));
+    attach_schedule(outcome, SCHEDULE_FILE, &plan.schedule);
+
+    let played = trial.played()?;
+    if played.is_adaptive() || plan.schedule.is_adaptive() || trial.hunt.is_some() {
+        attach_schedule(outcome, PLAYED_FILE, &played);
+        Some(PLAYED_FILE)
+    } else {
+        Some(SCHEDULE_FILE)
     }
-    if let Some(seed) = trial.seed.get().filter(|seed| {
-        trial
-            .plan
-            .get()
-            .is_none_or(|plan| plan.seed != Some(**seed))
-    }) {
-        outcome.seed = Some(*seed);
-        outcome.attempt.comments.push(format!(
-            "PEER_SEED={seed} repeats the random choices of the clients"
-        ));
+}
+
+/// Marks the test's failure as explained if it is the error with which the nemesis has reported a
+/// crash. That error already says which node has panicked, and where.
+fn mark_crash_as_explained(outcome: &mut AttemptOutcome, trial: &Trial) {
+    let Some(crash) = trial.crash.get() else {
+        return;
+    };
+    let Some(problem) = &outcome.attempt.problem else {
+        return;
+    };
+
+    let description = crash.to_string();
+    if let Some(headline) = description.lines().next()
+        && problem.message().contains(headline)
+        && let Some(evidence) = &mut outcome.attempt.evidence
+    {
+        evidence.symptom.is_explained = true;
     }
-    let Plan { schedule, seed, .. } = trial.plan.get()?;
-    outcome.seed = seed.or(outcome.seed);
-    let seed = seed
-        .map(|seed| format!("; PEER_SEED={seed} draws the same schedule"))
-        .unwrap_or_default();
-    let (injected, planned) = (
-        trial.injected.lock().len(),
-        counted(schedule.steps.len(), "fault"),
-    );
-    let passes = if injected > schedule.steps.len() {
+}
+
+/// Names the seed of the clients, unless it is also the seed of the schedule, which has its own
+/// comment.
+fn add_client_seed(outcome: &mut AttemptOutcome, trial: &Trial) {
+    let Some(&seed) = trial.seed.get() else {
+        return;
+    };
+    let schedule_seed = trial.plan.get().and_then(|plan| plan.seed);
+    if schedule_seed == Some(seed) {
+        return;
+    }
+
+    outcome.seed = Some(seed);
+    outcome.attempt.comments.push(format!(
+        "PEER_SEED={seed} repeats the random choices of the clients"
+    ));
+}
+
+/// Says how many of the planned faults were injected, and which seed draws them again.
+fn describe_faults(trial: &Trial, plan: &Plan) -> String {
+    let injected = trial.injected.lock().len();
+    let planned = plan.schedule.steps.len();
+    let passes = if injected > planned {
         " faults, in several passes"
     } else {
         ""
     };
-    outcome.attempt.comments.push(format!(
-        "the nemesis injected {injected}{passes} of {planned}{seed}"
-    ));
-    attach(outcome, SCHEDULE_FILE, schedule);
-    match trial.played()? {
-        played if played.is_adaptive() || schedule.is_adaptive() || trial.hunt.is_some() => {
-            (attach(outcome, PLAYED_FILE, &played), Some(PLAYED_FILE)).1
-        }
-        _ => Some(SCHEDULE_FILE),
-    }
+    let seed = match plan.seed {
+        Some(seed) => format!("; PEER_SEED={seed} draws the same schedule"),
+        None => String::new(),
+    };
+
+    let planned = counted(planned, "fault");
+    format!("the nemesis injected {injected}{passes} of {planned}{seed}")
 }
 
-fn attach(outcome: &mut AttemptOutcome, file: &str, schedule: &Schedule) {
+fn attach_schedule(outcome: &mut AttemptOutcome, name: &str, schedule: &Schedule) {
+    attach_text(outcome, name, &schedule.to_string());
+}
+
+/// Adds a text file to the bundle of `outcome`.
+pub(super) fn attach_text(outcome: &mut AttemptOutcome, name: &str, text: &str) {
     outcome.bundle_contents.attachments.push(BundleAttachment {
-        name: file.to_owned(),
-        content: schedule.to_string().as_bytes().into(),
+        name: name.to_owned(),
+        content: text.as_bytes().into(),
     });
 }
 
-/// Adds the command that replays `file` of the bundle.
-pub(super) fn add_replay(
-    outcome: &mut AttemptOutcome,
+/// Describes the command that replays `file` of the bundle.
+pub(super) fn replay_command(
     test: &Test,
     trial: &Trial,
     file: &'static str,
     can_shrink: bool,
-) {
-    let command = rerun::command_or_executable(&test.path(), rerun::IgnoreStatus::of_test(test));
-    let command = trial
-        .seed
-        .get()
-        .map(|seed| format!("PEER_SEED={seed} "))
-        .unwrap_or_default()
-        + &command;
-    // No seed draws the learned triggers of a round, or a schedule of the shrinker.
+) -> Replay {
+    let test_command =
+        rerun::command_or_executable(&test.path(), rerun::IgnoreStatus::of_test(test));
+    let command = match trial.seed.get() {
+        Some(seed) => format!("PEER_SEED={seed} {test_command}"),
+        None => test_command,
+    };
+
+    // No seed draws the learned triggers of a round, or a schedule of the shrinker. So the command
+    // that reruns such a test must name the file.
     let is_rerun = trial.round().is_some() || trial.candidate.is_some();
-    // If the nemesis ran in the workload of an exploration that failed, the crash state is what
-    // reproduces the failure.
-    outcome.attempt.bundle.replay.get_or_insert(Replay {
+
+    Replay {
         variable: NEMESIS,
         file,
         command,
         can_shrink,
         is_rerun,
         rate: None,
-    });
+    }
 }

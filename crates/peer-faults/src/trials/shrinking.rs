@@ -1,4 +1,7 @@
 //! Makes the runs that shrink the schedule of one failure. Several threads can do that at once.
+//!
+//! The [`Shrinker`] decides which schedules to try. This module runs the test with each of them,
+//! tells the shrinker whether the run has failed with the original cause, and keeps the time limit.
 
 use std::time::Duration;
 
@@ -9,130 +12,165 @@ use peer_report::campaign::Shrunk;
 use peer_report::verdict::TestVerdict;
 use peer_runtime::verdicts::warning::Warning;
 
-use super::cause::Cause;
-use super::rerun::{Ran, Voice, discard};
+use super::cause::FailureCause;
+use super::run::{FinishedRun, RunMode, discard_outcome, run_test};
 use crate::nemesis::Trial;
 use crate::nemesis::drawing::shrink::{Job, Outcome, Shrinker};
 
 /// How many other causes get a bundle while a schedule is shrunk.
-const OTHER_FAILURES: usize = 5;
+const MAX_OTHER_CAUSES: usize = 5;
 
-pub(super) struct Shrinking {
-    cause: Cause,
+/// The shrinking of one failure.
+pub(super) struct ShrinkSession {
+    cause: FailureCause,
+    /// The seed of the clients in the failed run.
     seed: Option<u64>,
-    /// No probe begins after the first of these times, and no measurement after the second.
-    probes_end: Deadline,
-    end: Deadline,
-    state: Mutex<ShrinkingState>,
+    /// No probe begins after this, which leaves half of the time to measure the result.
+    probe_deadline: Deadline,
+    /// No job at all begins after this.
+    deadline: Deadline,
+    state: Mutex<SessionState>,
 }
 
-struct ShrinkingState {
-    search: Shrinker,
-    running: usize,
+struct SessionState {
+    shrinker: Shrinker,
+    running_jobs: usize,
     /// The other causes that have a bundle.
-    others: Vec<Cause>,
+    other_causes: Vec<FailureCause>,
 }
 
-impl Shrinking {
-    /// Returns `None` unless a test with a nemesis has failed.
-    pub(super) fn of(ran: &Ran, limit: Duration) -> Option<Self> {
-        let mut timing = ran.trial.timing()?;
-        if matches!(ran.verdict, TestVerdict::TimedOut(_)) {
-            // Further passes would cause this failure by themselves.
+impl ShrinkSession {
+    /// Returns `None` unless `run` has a nemesis and has failed.
+    pub(super) fn new(run: &FinishedRun, time_limit: Duration) -> Option<Self> {
+        let mut timing = run.trial.timing()?;
+        if matches!(run.verdict, TestVerdict::TimedOut(_)) {
+            // Leave no room for further passes, which would cause a time-out by themselves.
             timing.room = Duration::ZERO;
         }
-        let search = Shrinker::new(&ran.trial.plan.get()?.schedule, &ran.suspects(), timing);
+
+        let schedule = &run.trial.plan.get()?.schedule;
+        let state = SessionState {
+            shrinker: Shrinker::new(schedule, &run.suspects(), timing),
+            running_jobs: 0,
+            other_causes: Vec::new(),
+        };
         Some(Self {
-            cause: ran.cause.clone()?,
-            seed: ran.trial.seed.get().copied(),
-            probes_end: Deadline::after(limit / 2),
-            end: Deadline::after(limit),
-            state: Mutex::new(ShrinkingState {
-                search,
-                running: 0,
-                others: Vec::new(),
-            }),
+            cause: run.cause.clone()?,
+            seed: run.trial.seed.get().copied(),
+            probe_deadline: Deadline::after(time_limit / 2),
+            deadline: Deadline::after(time_limit),
+            state: Mutex::new(state),
         })
     }
 
-    fn next(&self, state: &ShrinkingState) -> Option<Job> {
-        state
-            .search
-            .next(!self.probes_end.remaining().is_zero())
-            .filter(|_| !self.end.remaining().is_zero())
+    fn peek_job(&self, state: &SessionState) -> Option<Job> {
+        let may_probe = !self.probe_deadline.remaining().is_zero();
+        let job = state.shrinker.next(may_probe)?;
+        if self.deadline.remaining().is_zero() {
+            return None;
+        }
+        Some(job)
     }
 
     pub(super) fn has_job(&self) -> bool {
-        self.next(&self.state.lock()).is_some()
+        self.peek_job(&self.state.lock()).is_some()
     }
 
     pub(super) fn is_over(&self) -> bool {
         let state = self.state.lock();
-        state.running == 0 && self.next(&state).is_none()
+        state.running_jobs == 0 && self.peek_job(&state).is_none()
     }
 
-    /// Returns a job, which the caller must [`run`](Self::run).
-    pub(super) fn take(&self) -> Option<Job> {
+    /// Returns a job, which the caller must pass to [`run_job`](Self::run_job).
+    pub(super) fn take_job(&self) -> Option<Job> {
         let mut state = self.state.lock();
-        let job = self.next(&state)?;
-        state.search.begin(&job);
-        state.running += 1;
+        let job = self.peek_job(&state)?;
+
+        state.shrinker.begin(&job);
+        state.running_jobs += 1;
         Some(job)
     }
 
-    /// `progress` gets a line about the run. A run that fails with another cause leaves a bundle,
-    /// but no result: the test may rightly fail without its faults.
-    pub(super) fn run(&self, job: Job, attempting: &AttemptContext<'_>, progress: &dyn Fn(String)) {
-        let kinds = [
-            &[Warning::Fault][..],
-            &[Warning::Clock],
-            &[Warning::Fault, Warning::Clock],
-        ];
-        let is_about_faults = kinds
-            .iter()
-            .any(|kinds| self.cause == Cause::Warned(Warning::hint(kinds)));
-        let (candidate, is_probe) = (Some(job.schedule.clone()), job.is_probe);
+    /// Runs the test with the schedule of `job`, and passes a line about the run to `on_progress`.
+    ///
+    /// A run that fails with another cause leaves a bundle, but no result: the test may rightly
+    /// fail without its faults.
+    pub(super) fn run_job(
+        &self,
+        job: Job,
+        context: &AttemptContext<'_>,
+        on_progress: &dyn Fn(String),
+    ) {
         let trial = Trial {
-            candidate,
-            is_probe,
+            candidate: Some(job.schedule.clone()),
+            is_probe: job.is_probe,
             round_seed: self.seed,
             ..Trial::default()
         };
-        let ran = Ran::new(
-            attempting,
-            trial,
-            if is_about_faults {
-                Voice::Quiet
-            } else {
-                Voice::Lenient
-            },
-        );
+        let mut run = run_test(context, trial, self.run_mode());
+
         let mut state = self.state.lock();
-        state.running -= 1;
-        let (outcome, word) = match &ran.cause {
-            _ if ran.verdict == TestVerdict::Interrupted => {
-                return discard(ran.outcome, attempting);
-            }
-            Some(again) if *again == self.cause => (Outcome::Failed(ran.suspects()), "failed"),
+        state.running_jobs -= 1;
+        if run.verdict == TestVerdict::Interrupted {
+            discard_outcome(run.outcome, context);
+            return;
+        }
+
+        let (outcome, description) = match &run.cause {
+            Some(cause) if *cause == self.cause => (Outcome::Failed(run.suspects()), "failed"),
             Some(_) => (Outcome::FailedOtherwise, "failed in another way"),
             None => (Outcome::Passed, "passed"),
         };
-        progress(format!("shrinking: {}: {word}", job.label()));
-        state.search.end(job, outcome, self.end.remaining());
-        let is_new = |it: &Cause| {
-            *it != self.cause && !state.others.contains(it) && state.others.len() < OTHER_FAILURES
+        on_progress(format!("shrinking: {}: {description}", job.label()));
+        state.shrinker.end(job, outcome, self.deadline.remaining());
+
+        let needs_bundle = match &run.cause {
+            Some(cause) if *cause != self.cause => state.add_other_cause(cause),
+            _ => false,
         };
-        let other = ran.cause.clone().filter(is_new);
-        state.others.extend(other.clone());
         drop(state);
-        if other.is_some() {
-            ran.keep_aside(attempting)
+
+        if needs_bundle {
+            let can_shrink = true;
+            run.add_replay_command(context, can_shrink);
+            context.report_shrinking_failure(run.outcome, run.verdict);
         } else {
-            discard(ran.outcome, attempting)
+            discard_outcome(run.outcome, context);
         }
     }
 
+    /// Allows the warnings about faults in the runs of this session, unless such warnings are the
+    /// failure that is being shrunk.
+    fn run_mode(&self) -> RunMode {
+        let kinds_about_faults: [&[Warning]; 3] = [
+            &[Warning::Fault],
+            &[Warning::Clock],
+            &[Warning::Fault, Warning::Clock],
+        ];
+        let has_failed_with_such_warnings = kinds_about_faults
+            .iter()
+            .any(|kinds| self.cause == FailureCause::Warned(Warning::hint(kinds)));
+
+        if has_failed_with_such_warnings {
+            RunMode::Quiet
+        } else {
+            RunMode::QuietAllowingIdleFaults
+        }
+    }
+
+    /// Returns the best schedule so far.
     pub(super) fn result(&self) -> Shrunk {
-        self.state.lock().search.result()
+        self.state.lock().shrinker.result()
+    }
+}
+
+impl SessionState {
+    /// Returns whether the cause was added, which requires that it is new and within the limit.
+    fn add_other_cause(&mut self, cause: &FailureCause) -> bool {
+        if self.other_causes.contains(cause) || self.other_causes.len() >= MAX_OTHER_CAUSES {
+            return false;
+        }
+        self.other_causes.push(cause.clone());
+        true
     }
 }

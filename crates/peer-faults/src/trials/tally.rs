@@ -7,20 +7,21 @@ use std::time::Duration;
 use peer_report::campaign::{Campaign, CampaignFinding, Meeting};
 use peer_report::foreign::log_lines::pattern;
 
-use super::cause::Cause;
+use super::cause::FailureCause;
 use crate::nemesis::Untested;
 
 /// How many causes get a finding, and thus a bundle.
-const FINDINGS: usize = 20;
-const MEETINGS: usize = 1_000;
-const EVENTS: usize = 1_000;
-const WARNINGS: usize = 50;
+const MAX_FINDINGS: usize = 20;
+/// How many combinations of a fault, its roles and its event are counted.
+const MAX_MEETINGS: usize = 1_000;
+const MAX_EVENTS: usize = 1_000;
+const MAX_WARNINGS: usize = 50;
 
 pub(super) struct Tally {
     pub(super) summary: Campaign,
     pub(super) untested: Untested,
-    /// The cause of each finding.
-    causes: Vec<Cause>,
+    /// The cause of each finding, in the order of `summary.findings`.
+    causes: Vec<FailureCause>,
 }
 
 /// What one round has done.
@@ -42,92 +43,125 @@ impl Tally {
         }
     }
 
-    pub(super) fn count(
-        &mut self,
-        PlayedRound {
-            faults,
-            events,
-            operations,
-            has_failed,
-        }: PlayedRound,
-    ) {
-        let summary = &mut self.summary;
-        summary.rounds += 1;
-        summary.failed += usize::from(has_failed);
-        summary.faults += faults.len();
-        summary.operations += operations;
-        for (event, count) in events {
-            if summary.events.len() < EVENTS || summary.events.contains_key(&event) {
-                let seen = summary.events.entry(event).or_default();
-                (seen.count, seen.rounds) = (seen.count + count, seen.rounds + 1);
-            }
+    pub(super) fn count_round(&mut self, round: PlayedRound) {
+        self.summary.rounds += 1;
+        if round.has_failed {
+            self.summary.failed += 1;
         }
-        let mut met = BTreeSet::new();
-        for [fault, role, event] in faults {
-            let meetings = &mut summary.meetings;
-            let found = meetings
-                .iter()
-                .position(|it| (&it.fault, &it.role, &it.event) == (&fault, &role, &event));
-            if found.is_none() && meetings.len() < MEETINGS {
-                meetings.push(Meeting {
-                    fault,
-                    role,
-                    event,
-                    ..Meeting::default()
-                });
-            } else if found.is_none() {
-                continue;
+        self.summary.faults += round.faults.len();
+        self.summary.operations += round.operations;
+
+        self.count_events(round.events);
+        self.count_meetings(round.faults, round.has_failed);
+    }
+
+    fn count_events(&mut self, events: BTreeMap<String, usize>) {
+        let known = &mut self.summary.events;
+        for (event, count) in events {
+            if known.len() < MAX_EVENTS || known.contains_key(&event) {
+                let seen = known.entry(event).or_default();
+                seen.count += count;
+                seen.rounds += 1;
             }
-            let index = found.unwrap_or(meetings.len() - 1);
-            let is_first = met.insert(index);
-            meetings[index].count += 1;
-            meetings[index].rounds += usize::from(is_first);
-            meetings[index].failed += usize::from(is_first && has_failed);
         }
     }
 
-    /// Adds a failure of `round` to the finding with its cause. Returns the index of that finding
-    /// if it is new.
-    pub(super) fn find(
-        &mut self,
-        cause: &Cause,
-        round: u32,
-        seed: u64,
-        after: Duration,
-    ) -> Option<usize> {
-        if let Some(known) = self.causes.iter().position(|known| known == cause) {
-            self.summary.findings[known].count += 1;
+    /// Counts the faults of one round. A [`Meeting`] counts each of its faults, but each round only
+    /// once.
+    fn count_meetings(&mut self, faults: Vec<[String; 3]>, has_failed: bool) {
+        let mut met_in_round = BTreeSet::new();
+        for [fault, role, event] in faults {
+            let Some(index) = self.find_or_add_meeting(fault, role, event) else {
+                continue;
+            };
+            let meeting = &mut self.summary.meetings[index];
+            meeting.count += 1;
+
+            let is_first_in_round = met_in_round.insert(index);
+            if is_first_in_round {
+                meeting.rounds += 1;
+                if has_failed {
+                    meeting.failed += 1;
+                }
+            }
+        }
+    }
+
+    /// Returns the index of the meeting, or `None` if it is new and the list is full.
+    fn find_or_add_meeting(&mut self, fault: String, role: String, event: String) -> Option<usize> {
+        let meetings = &mut self.summary.meetings;
+        let known = meetings.iter().position(|meeting| {
+            meeting.fault == fault && meeting.role == role && meeting.event == event
+        });
+        if known.is_some() {
+            return known;
+        }
+        if meetings.len() >= MAX_MEETINGS {
             return None;
         }
-        if self.causes.len() == FINDINGS {
+
+        meetings.push(Meeting {
+            fault,
+            role,
+            event,
+            ..Meeting::default()
+        });
+        Some(meetings.len() - 1)
+    }
+
+    /// Adds a failure of `round` to the finding with its cause. Returns the index of that finding
+    /// if it is new. `elapsed` is the time since the start of the campaign.
+    pub(super) fn count_failure(
+        &mut self,
+        cause: &FailureCause,
+        round: u32,
+        seed: u64,
+        elapsed: Duration,
+    ) -> Option<usize> {
+        if let Some(index) = self.causes.iter().position(|known| known == cause) {
+            self.summary.findings[index].count += 1;
+            return None;
+        }
+        if self.causes.len() == MAX_FINDINGS {
             self.summary.unlisted += 1;
             return None;
         }
+
         self.causes.push(cause.clone());
         self.summary.findings.push(CampaignFinding {
             round,
             seed,
-            after,
+            after: elapsed,
             count: 1,
             ..CampaignFinding::default()
         });
         Some(self.causes.len() - 1)
     }
 
-    /// Counts a warning. Returns whether it is the first that is listed with these words, apart
-    /// from numbers and names.
-    pub(super) fn warn(&mut self, text: &str) -> bool {
-        let (warnings, words) = (&mut self.summary.warnings, pattern(text));
-        if let Some((_, count)) = warnings
+    /// Counts a warning. Warnings that differ only in numbers and names count as the same. Returns
+    /// whether this one was added to the list, which requires that it is new and within the limit.
+    pub(super) fn count_warning(&mut self, text: &str) -> bool {
+        let warnings = &mut self.summary.warnings;
+        let text_pattern = pattern(text);
+        let known = warnings
             .iter_mut()
-            .find(|(known, _)| pattern(known) == words)
-        {
+            .find(|(known, _)| pattern(known) == text_pattern);
+        if let Some((_, count)) = known {
             *count += 1;
             return false;
         }
-        let has_room = warnings.len() < WARNINGS;
-        warnings.extend(has_room.then(|| (text.to_owned(), 1)));
-        has_room
+        if warnings.len() >= MAX_WARNINGS {
+            return false;
+        }
+
+        warnings.push((text.to_owned(), 1));
+        true
+    }
+
+    /// Returns the text of each listed warning.
+    pub(super) fn warning_texts(&self) -> Vec<String> {
+        let warnings = &self.summary.warnings;
+        warnings.iter().map(|(text, _)| text.clone()).collect()
     }
 }
 
@@ -137,21 +171,22 @@ mod tests {
 
     #[test]
     fn a_fault_counts_each_time_but_its_round_once() {
-        let (mut tally, kill) = (Tally::new(Campaign::default()), |role: &str| {
-            ["kill", role, ""].map(String::from)
-        });
-        tally.count(PlayedRound {
+        let mut tally = Tally::new(Campaign::default());
+        let kill = |role: &str| ["kill", role, ""].map(String::from);
+
+        tally.count_round(PlayedRound {
             faults: vec![kill("leader"), kill(""), kill("leader")],
             events: [].into(),
             operations: 5,
             has_failed: true,
         });
-        tally.count(PlayedRound {
+        tally.count_round(PlayedRound {
             faults: vec![kill("leader")],
             events: [].into(),
             operations: 2,
             has_failed: false,
         });
+
         let Campaign {
             rounds,
             failed,
@@ -164,7 +199,7 @@ mod tests {
         assert!(
             meetings
                 .iter()
-                .map(|it| [it.count, it.rounds, it.failed])
+                .map(|meeting| [meeting.count, meeting.rounds, meeting.failed])
                 .eq([[3, 2, 1], [1, 1, 1]])
         );
     }
@@ -173,25 +208,27 @@ mod tests {
     fn nothing_grows_without_a_limit() {
         let mut tally = Tally::new(Campaign::default());
         for number in 0..1_200_usize {
+            // Spell the number in letters, because warnings that differ in numbers count as one.
             let name: String = number
                 .to_string()
                 .bytes()
                 .map(|digit| char::from(digit - b'0' + b'g'))
                 .collect();
-            tally.count(PlayedRound {
+            tally.count_round(PlayedRound {
                 faults: vec![[name.clone(), String::new(), String::new()]],
                 events: [(name.clone(), 1)].into(),
                 operations: 0,
                 has_failed: true,
             });
-            assert_eq!(tally.warn(&name), number < WARNINGS);
-            let cause = Cause::Exit(name);
+            assert_eq!(tally.count_warning(&name), number < MAX_WARNINGS);
+            let cause = FailureCause::Exit(name);
             assert_eq!(
-                tally.find(&cause, 1, 7, Duration::ZERO),
-                (number < FINDINGS).then_some(number)
+                tally.count_failure(&cause, 1, 7, Duration::ZERO),
+                (number < MAX_FINDINGS).then_some(number)
             );
-            assert_eq!(tally.find(&cause, 2, 8, Duration::ZERO), None);
+            assert_eq!(tally.count_failure(&cause, 2, 8, Duration::ZERO), None);
         }
+
         let Campaign {
             findings,
             unlisted,
@@ -199,7 +236,7 @@ mod tests {
             events,
             ..
         } = tally.summary;
-        assert_eq!(events.len(), EVENTS);
+        assert_eq!(events.len(), MAX_EVENTS);
         assert!(
             findings
                 .iter()
@@ -207,7 +244,7 @@ mod tests {
         );
         assert_eq!(
             [findings.len(), unlisted, meetings.len()],
-            [FINDINGS, 2 * (1_200 - FINDINGS), MEETINGS]
+            [MAX_FINDINGS, 2 * (1_200 - MAX_FINDINGS), MAX_MEETINGS]
         );
     }
 }

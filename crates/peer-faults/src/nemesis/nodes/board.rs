@@ -1,20 +1,26 @@
-//! The faults that have begun and are not yet healed. The player and the running faults coordinate
-//! through this state.
+//! The faults that have begun and are not yet healed. The conductor and the running faults
+//! coordinate through this state.
+//!
+//! The conductor adds a fault, and releases it when the schedule ends it. The fault itself updates
+//! its [`Stage`], and the player removes it once it is healed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use tokio::sync::watch;
 
+/// How far a fault has come. The variants are in the order in which a fault passes them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stage {
     Beginning,
     InEffect,
     /// The fault is being undone. For a custom fault, this includes its function `end`.
     Ending,
-    /// Only the nodes still have to come back, which other faults may prevent.
+    /// The fault is undone, except that its nodes still have to come back. Other faults may delay
+    /// that.
     Restoring,
 }
 
+/// The state of one fault on the board.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Entry {
     pub(super) stage: Stage,
@@ -25,7 +31,7 @@ pub(crate) struct Entry {
     pub(super) is_idle: bool,
     /// Whether the fault may end once it has lasted for its duration.
     pub(crate) is_released: bool,
-    /// Whether the player has already waited in vain for the fault to be healed.
+    /// Whether the conductor has already waited for the healing of this fault, without success.
     pub(crate) is_overdue: bool,
 }
 
@@ -44,38 +50,40 @@ impl Faults {
             .collect()
     }
 
-    /// Returns the faults that the schedule has already ended. `during` are those that it has not.
+    /// Returns the faults that are not healed although the schedule has ended them. `ongoing` has
+    /// the steps that the schedule has not ended. A triggered fault never counts.
     pub(crate) fn lingering<'a>(
         &'a self,
-        during: &'a BTreeSet<usize>,
+        ongoing: &'a BTreeSet<usize>,
     ) -> impl Iterator<Item = &'a Entry> {
         self.0
             .iter()
-            .filter(|(step, entry)| !during.contains(step) && entry.source.is_none())
+            .filter(|(step, entry)| !ongoing.contains(step) && entry.source.is_none())
             .map(|(_, entry)| entry)
     }
 
     /// Whether the next fault may begin although some of the lingering faults are not healed. It
-    /// may begin while a node boots. But a custom fault follows another only after its nodes are
-    /// back, as membership changes require.
-    pub(crate) fn admit(&self, during: &BTreeSet<usize>, is_custom: bool) -> bool {
-        let waits_for_trigger = is_custom
-            && self
-                .0
-                .values()
-                .any(|entry| entry.is_custom && entry.source.is_some());
-        !waits_for_trigger
-            && self
-                .lingering(during)
-                .all(|entry| entry.stage == Stage::Restoring && !(is_custom && entry.is_custom))
+    /// may begin while a node boots. But a custom fault follows another custom fault only after the
+    /// nodes of that one are back, as membership changes require.
+    pub(crate) fn admit(&self, ongoing: &BTreeSet<usize>, is_custom: bool) -> bool {
+        let is_triggered_custom = |entry: &Entry| entry.is_custom && entry.source.is_some();
+        if is_custom && self.0.values().any(is_triggered_custom) {
+            return false;
+        }
+
+        self.lingering(ongoing).all(|entry| {
+            let are_both_custom = is_custom && entry.is_custom;
+            entry.stage == Stage::Restoring && !are_both_custom
+        })
     }
 }
 
+/// Holds the [`Faults`], and wakes the futures that wait for a change of them.
 pub(crate) struct Board(watch::Sender<Faults>);
 
 impl Default for Board {
     fn default() -> Self {
-        Self(watch::channel(Faults::default()).0)
+        Self(watch::Sender::new(Faults::default()))
     }
 }
 
@@ -84,26 +92,30 @@ impl Board {
         read(&self.0.borrow())
     }
 
-    pub(crate) async fn until(&self, holds: impl FnMut(&Faults) -> bool) {
+    pub(crate) async fn until(&self, condition: impl FnMut(&Faults) -> bool) {
         // The wait cannot fail, because `self` is the sender.
-        let _ = self.0.subscribe().wait_for(holds).await;
+        let _ = self.0.subscribe().wait_for(condition).await;
     }
 
     pub(crate) async fn until_empty(&self) {
         self.until(|faults| faults.0.is_empty()).await;
     }
 
+    /// Waits until the fault of `step` has been injected, or has left the board.
     pub(crate) async fn until_begun(&self, step: usize) {
-        self.until(|faults| {
-            faults
-                .0
-                .get(&step)
-                .is_none_or(|entry| entry.stage > Stage::Beginning)
-        })
-        .await;
+        let has_begun = |entry: &Entry| entry.stage > Stage::Beginning;
+        self.until(|faults| faults.0.get(&step).is_none_or(has_begun))
+            .await;
     }
 
-    /// Runs `work`, unless a fault begins first.
+    /// Waits until the fault of `step` is released, or has left the board.
+    pub(super) async fn until_released(&self, step: usize) {
+        let is_released = |entry: &Entry| entry.is_released;
+        self.until(|faults| faults.0.get(&step).is_none_or(is_released))
+            .await;
+    }
+
+    /// Runs `work`. Drops it and returns `None` if a fault is on the board before it completes.
     pub(crate) async fn while_empty<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
@@ -112,35 +124,47 @@ impl Board {
         }
     }
 
+    /// Adds a fault that is about to begin. `source` is the rank of the node whose event has
+    /// triggered it.
     pub(crate) fn add(&self, step: usize, is_custom: bool, source: Option<usize>) {
-        let (stage, is_released) = (Stage::Beginning, source.is_some());
         let entry = Entry {
-            stage,
+            stage: Stage::Beginning,
             is_custom,
             source,
             is_idle: false,
-            is_released,
+            // A triggered fault ends by itself.
+            is_released: source.is_some(),
             is_overdue: false,
         };
-        self.0
-            .send_modify(|faults| _ = faults.0.insert(step, entry));
+        self.0.send_modify(|faults| {
+            faults.0.insert(step, entry);
+        });
     }
 
     pub(crate) fn remove(&self, step: usize) {
-        self.0.send_modify(|faults| _ = faults.0.remove(&step));
+        self.0.send_modify(|faults| {
+            faults.0.remove(&step);
+        });
     }
 
+    pub(super) fn set_stage(&self, step: usize, stage: Stage) {
+        self.change(step, |entry| entry.stage = stage);
+    }
+
+    /// Changes the entry of `step`, if it is on the board.
     pub(crate) fn change(&self, step: usize, change: impl FnOnce(&mut Entry)) {
-        self.0
-            .send_modify(|faults| _ = faults.0.get_mut(&step).map(change));
+        self.0.send_modify(|faults| {
+            if let Some(entry) = faults.0.get_mut(&step) {
+                change(entry);
+            }
+        });
     }
 
     pub(crate) fn change_all(&self, mut change: impl FnMut(usize, &mut Entry)) {
         self.0.send_modify(|faults| {
-            faults
-                .0
-                .iter_mut()
-                .for_each(|(step, entry)| change(*step, entry))
+            for (step, entry) in &mut faults.0 {
+                change(*step, entry);
+            }
         });
     }
 }

@@ -1,5 +1,6 @@
 //! Watches the nodes of a nemesis, across their restarts, for an incident that fails the test.
 
+use std::pin::pin;
 use std::time::Instant;
 
 use peer_base::util::io_thread::{self, PendingFutures};
@@ -7,6 +8,7 @@ use peer_runtime::control::peer::Peer;
 use peer_runtime::output::crashes::PrintedCrashKind;
 use peer_runtime::scope::Scope;
 use peer_runtime::verdicts::incident::{Incident, JudgedIncident};
+use peer_runtime::verdicts::incidents::Incidents;
 use peer_runtime::verdicts::verdict::VerdictContext;
 
 /// Returns the first failure of any of the `nodes`. Returns `None` if none has begun by the time
@@ -16,15 +18,13 @@ pub(crate) fn first_failure<F: Future<Output = ()> + Send + 'static, O: Fn() -> 
     scope: &Scope,
     is_over: O,
 ) -> impl Future<Output = Option<JudgedIncident>> + use<F, O> {
-    let watch = |node: &Peer| {
-        Box::pin(failure_of(
-            node.clone(),
-            beginning(node, scope),
-            scope.clone(),
-            is_over(),
-        )) as _
-    };
-    let mut watches: PendingFutures<Option<JudgedIncident>> = nodes.iter().map(watch).collect();
+    let mut watches: PendingFutures<Option<JudgedIncident>> = Vec::new();
+    for node in nodes {
+        let since = start_of_watch(node, scope);
+        let watch = watch_node(node.clone(), since, scope.clone(), is_over());
+        watches.push(Box::pin(watch));
+    }
+
     async move {
         while let Some(failure) = io_thread::next_completed(&mut watches).await {
             if failure.is_some() {
@@ -35,59 +35,86 @@ pub(crate) fn first_failure<F: Future<Output = ()> + Send + 'static, O: Fn() -> 
     }
 }
 
-/// The time from which the incidents of `node` count: the start of its current process, or of the
-/// test if that is later. A crash from which the node is still down counts in any case.
-fn beginning(node: &Peer, test: &Scope) -> Instant {
+/// Returns the time from which the incidents of `node` count: the start of its current process, or
+/// of the test if that is later. A crash from which the node is still down counts in any case.
+fn start_of_watch(node: &Peer, test: &Scope) -> Instant {
     let process = node.handle.current();
     let since = process.identity.spawned_at.max(test.started_at());
-    process
-        .lifecycle
-        .unexpected_exit()
-        .map_or(since, |exit| exit.at.min(since))
+    match process.lifecycle.unexpected_exit() {
+        Some(exit) => exit.at.min(since),
+        None => since,
+    }
 }
 
-async fn failure_of(
+/// Returns the first failure of one node, or `None` if it has none when `is_over` completes.
+async fn watch_node(
     node: Peer,
     since: Instant,
     test: Scope,
     is_over: impl Future<Output = ()>,
 ) -> Option<JudgedIncident> {
-    // The node may belong to a group, or to another test.
-    let (process, mut is_over) = (node.handle.current(), std::pin::pin!(is_over));
-    let (name, incidents) = (&*process.identity.name, process.incidents());
-    let first = || {
-        let failures = incidents
-            .judge_since(since, VerdictContext::Nemesis, test.incidents().policy())
-            .into_iter();
-        let own = failures.filter(|it| {
-            it.fails() && it.incident.node() == Some(name) && !is_unfinished(&it.incident)
-        });
-        own.min_by_key(|it| it.warning_kind().is_some())
+    // Read the incidents of the node's owner, which may be a group or another test.
+    let process = node.handle.current();
+    let watch = NodeWatch {
+        node: &node,
+        name: &process.identity.name,
+        incidents: process.incidents(),
+        since,
+        test: &test,
     };
-    // A report may be the beginning of a crash, and the workload may be about to read an exit or to
-    // receive a panic.
-    let settled = async || {
-        node.handle.current().lifecycle.wait_gone_if_exiting().await;
-        io_thread::run(io_thread::read_pending_input()).await;
-        first()
-    };
-    let mut changes = incidents.subscribe();
+
+    let mut is_over = pin!(is_over);
+    let mut changes = watch.incidents.subscribe();
     loop {
-        if first().is_some()
-            && let Some(failure) = settled().await
-        {
-            return Some(failure);
+        if watch.current_failure().is_some() {
+            let failure = watch.settled_failure().await;
+            if failure.is_some() {
+                return failure;
+            }
         }
+
         tokio::select! {
             _ = changes.changed() => {}
-            () = &mut is_over => return settled().await,
+            () = &mut is_over => return watch.settled_failure().await,
         }
+    }
+}
+
+struct NodeWatch<'a> {
+    node: &'a Peer,
+    name: &'a str,
+    incidents: &'a Incidents,
+    since: Instant,
+    test: &'a Scope,
+}
+
+impl NodeWatch<'_> {
+    /// Returns the first incident of the node that fails the test, as far as is known now. Prefers
+    /// one that is not merely a forbidden warning.
+    fn current_failure(&self) -> Option<JudgedIncident> {
+        let policy = self.test.incidents().policy();
+        self.incidents
+            .judge_since(self.since, VerdictContext::Nemesis, policy)
+            .into_iter()
+            .filter(|judged| judged.fails() && judged.incident.node() == Some(self.name))
+            .filter(|judged| !is_unfinished_traceback(&judged.incident))
+            .min_by_key(|judged| judged.warning_kind().is_some())
+    }
+
+    /// Like [`current_failure`](Self::current_failure), but first waits for what is under way. A
+    /// printed report may be the beginning of a crash, and the workload may be about to read an
+    /// exit or to receive a panic.
+    async fn settled_failure(&self) -> Option<JudgedIncident> {
+        let process = self.node.handle.current();
+        process.lifecycle.wait_gone_if_exiting().await;
+        io_thread::run(io_thread::read_pending_input()).await;
+        self.current_failure()
     }
 }
 
 /// Whether this is a traceback without its last line, which may show that it is only a
 /// `KeyboardInterrupt`.
-fn is_unfinished(incident: &Incident) -> bool {
+fn is_unfinished_traceback(incident: &Incident) -> bool {
     let Incident::Printed(printed) = incident else {
         return false;
     };

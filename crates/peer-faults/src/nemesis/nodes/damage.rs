@@ -1,6 +1,6 @@
 //! Damages one file below a directory, and never a file outside it.
 
-use std::fs::{self, File, Metadata, Permissions};
+use std::fs::{self, File, Metadata, OpenOptions, Permissions};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
@@ -11,11 +11,16 @@ use crate::nemesis::bad_fault::BadFault;
 use crate::nemesis::dice::Dice;
 use crate::nemesis::schedule::Harm;
 
-const OPTIONS: MatchOptions = MatchOptions {
+const MATCH_OPTIONS: MatchOptions = MatchOptions {
     case_sensitive: true,
     require_literal_separator: true,
     require_literal_leading_dot: false,
 };
+
+/// The permission bit that lets the owner of a file write to it.
+const OWNER_WRITE: u32 = 0o200;
+/// How many of the skipped paths a message names.
+const MAX_LISTED_PATHS: usize = 3;
 
 /// What was done to a file, which had `length` bytes.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,18 +36,31 @@ enum FileChange {
     Truncated { to: u64 },
 }
 
-/// Why no file was damaged: the paths that were left out, each with the reason.
+/// No file could be damaged.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Miss(Vec<(PathBuf, &'static str)>);
+pub(crate) struct NoFileFound {
+    /// The paths that were left out, each with the reason.
+    skipped: Vec<(PathBuf, &'static str)>,
+}
+
+/// The result of a search for files to damage. Its paths are relative, and sorted.
+#[derive(Default)]
+struct Candidates {
+    files: Vec<(PathBuf, Metadata)>,
+    /// The paths that were left out, each with the reason.
+    skipped: Vec<(PathBuf, &'static str)>,
+}
 
 /// Compiles a pattern. Fails if it is malformed, or if it points outside the directory.
-pub(crate) fn pattern(text: &str) -> Result<Pattern, BadFault> {
+pub(crate) fn parse_pattern(text: &str) -> Result<Pattern, BadFault> {
     if text.starts_with('/') || text.split('/').any(|name| name == "..") {
         return Err(BadFault::Rule(
             "the pattern must stay in the node's directory, so it cannot begin with `/` or contain \
              `..`",
         ));
     }
+
+    // Remove `./` and double slashes, which the paths of files do not have.
     let names: Vec<_> = text
         .split('/')
         .filter(|name| !["", "."].contains(name))
@@ -56,7 +74,7 @@ pub(crate) fn pattern(text: &str) -> Result<Pattern, BadFault> {
 }
 
 pub(crate) fn matches(pattern: &Pattern, path: &Path) -> bool {
-    pattern.matches_path_with(path, OPTIONS)
+    pattern.matches_path_with(path, MATCH_OPTIONS)
 }
 
 /// Damages one of the files that match `pattern`. The same seed and the same files give the same
@@ -66,14 +84,16 @@ pub(super) fn inflict(
     pattern: &Pattern,
     harm: Harm,
     seed: u64,
-) -> io::Result<Result<Damage, Miss>> {
-    let (mut files, miss) = candidates(directory, pattern)?;
+) -> io::Result<Result<Damage, NoFileFound>> {
+    let Candidates { mut files, skipped } = find_candidates(directory, pattern)?;
     if files.is_empty() {
-        return Ok(Err(miss));
+        return Ok(Err(NoFileFound { skipped }));
     }
+
     let mut dice = Dice::new(seed);
     let (path, metadata) = dice.take(&mut files);
-    let (length, byte) = (metadata.len(), dice.share_of(metadata.len()));
+    let length = metadata.len();
+    let byte = dice.share_of(length);
     let change = match harm {
         Harm::FlipBit => FileChange::Flipped {
             byte,
@@ -81,7 +101,8 @@ pub(super) fn inflict(
         },
         Harm::Truncate => FileChange::Truncated { to: byte },
     };
-    apply(&directory.join(&path), &metadata, change).map_err(about(&path))?;
+
+    apply(&directory.join(&path), &metadata, change).map_err(with_path(&path))?;
     Ok(Ok(Damage {
         path,
         length,
@@ -89,38 +110,60 @@ pub(super) fn inflict(
     }))
 }
 
-/// Returns the files that can be damaged, sorted by their relative paths. Follows no symbolic link,
-/// and enters no other file system.
-fn candidates(root: &Path, pattern: &Pattern) -> io::Result<(Vec<(PathBuf, Metadata)>, Miss)> {
-    let top = fs::symlink_metadata(root).map_err(about(root))?;
-    if !top.is_dir() {
-        return Err(about(root)(io::Error::other("it is no longer a directory")));
+/// Finds the files that can be damaged. Follows no symbolic link, and enters no other file system.
+fn find_candidates(root: &Path, pattern: &Pattern) -> io::Result<Candidates> {
+    let root_metadata = fs::symlink_metadata(root).map_err(with_path(root))?;
+    if !root_metadata.is_dir() {
+        let error = io::Error::other("it is no longer a directory");
+        return Err(with_path(root)(error));
     }
-    let (mut files, mut skipped, mut directories) = (Vec::new(), Vec::new(), vec![PathBuf::new()]);
+
+    let mut found = Candidates::default();
+    let mut directories = vec![PathBuf::new()];
     while let Some(directory) = directories.pop() {
-        for entry in fs::read_dir(root.join(&directory)).map_err(about(&directory))? {
-            let entry = entry.map_err(about(&directory))?;
+        for entry in fs::read_dir(root.join(&directory)).map_err(with_path(&directory))? {
+            let entry = entry.map_err(with_path(&directory))?;
             let path = directory.join(entry.file_name());
-            let metadata = entry.metadata().map_err(about(&path))?;
-            let matches = matches(pattern, &path);
-            match () {
-                () if metadata.is_dir() && metadata.dev() == top.dev() => directories.push(path),
-                () if metadata.is_dir() => skipped.push((path, "is on another file system")),
-                () if metadata.is_symlink() && (matches || entry.path().is_dir()) => {
-                    skipped.push((path, "is a symbolic link"));
+            let metadata = entry.metadata().map_err(with_path(&path))?;
+            let is_match = matches(pattern, &path);
+
+            if metadata.is_dir() {
+                if metadata.dev() == root_metadata.dev() {
+                    directories.push(path);
+                } else {
+                    found.skipped.push((path, "is on another file system"));
                 }
-                () if !matches || !metadata.is_file() => {}
-                () if metadata.nlink() > 1 => skipped.push((path, "has another hard link")),
-                () if metadata.len() == 0 => skipped.push((path, "is empty")),
-                () => files.push((path, metadata)),
+            } else if metadata.is_symlink() {
+                // A link to a directory is worth naming too, because it may hide matching files.
+                if is_match || entry.path().is_dir() {
+                    found.skipped.push((path, "is a symbolic link"));
+                }
+            } else if is_match && metadata.is_file() {
+                found.add_file(path, metadata);
             }
         }
     }
-    files.sort_by(|one, other| one.0.cmp(&other.0));
-    skipped.sort();
-    Ok((files, Miss(skipped)))
+
+    // The order of a directory is arbitrary, but a seed must always choose the same file.
+    found.files.sort_by(|(one, _), (other, _)| one.cmp(other));
+    found.skipped.sort();
+    Ok(found)
 }
 
+impl Candidates {
+    fn add_file(&mut self, path: PathBuf, metadata: Metadata) {
+        if metadata.nlink() > 1 {
+            // The other name may be outside the directory.
+            self.skipped.push((path, "has another hard link"));
+        } else if metadata.len() == 0 {
+            self.skipped.push((path, "is empty"));
+        } else {
+            self.files.push((path, metadata));
+        }
+    }
+}
+
+/// `listed` is the metadata that the file had when it was chosen.
 fn apply(path: &Path, listed: &Metadata, change: FileChange) -> io::Result<()> {
     let file = open_for_writing(path, listed)?;
     match change {
@@ -133,33 +176,35 @@ fn apply(path: &Path, listed: &Metadata, change: FileChange) -> io::Result<()> {
     }
 }
 
-/// Opens the file that was listed, even if it is read-only. Fails if another process has replaced
-/// it since.
+/// Opens the file that was listed, even if it is read-only.
 fn open_for_writing(path: &Path, listed: &Metadata) -> io::Result<File> {
-    let open = |writes| {
-        let file = File::options()
-            .read(true)
-            .write(writes)
-            .custom_flags(libc::O_NOFOLLOW)
-            .open(path)?;
-        let found = file.metadata()?;
-        let is_same = (found.dev(), found.ino(), found.nlink()) == (listed.dev(), listed.ino(), 1);
-        if is_same {
-            Ok(file)
-        } else {
-            Err(io::Error::other("another process has replaced the file"))
-        }
-    };
-    if listed.mode() & 0o200 != 0 {
-        return open(true);
+    let open_writer = || open_listed(File::options().read(true).write(true), path, listed);
+    if listed.mode() & OWNER_WRITE != 0 {
+        return open_writer();
     }
-    let reader = open(false)?;
-    reader.set_permissions(Permissions::from_mode(listed.mode() | 0o200))?;
-    let writer = open(true);
-    reader.set_permissions(listed.permissions()).and(writer)
+
+    // Permit writing for a moment. Going through a descriptor changes only the listed file.
+    let reader = open_listed(File::options().read(true), path, listed)?;
+    reader.set_permissions(Permissions::from_mode(listed.mode() | OWNER_WRITE))?;
+    let writer = open_writer();
+    reader.set_permissions(listed.permissions())?;
+    writer
 }
 
-fn about(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
+/// Opens a file, and fails if another process has replaced or linked it since it was listed.
+fn open_listed(options: &mut OpenOptions, path: &Path, listed: &Metadata) -> io::Result<File> {
+    let file = options.custom_flags(libc::O_NOFOLLOW).open(path)?;
+
+    let found = file.metadata()?;
+    let is_same_file = found.dev() == listed.dev() && found.ino() == listed.ino();
+    if !is_same_file || found.nlink() != 1 {
+        return Err(io::Error::other("another process has replaced the file"));
+    }
+    Ok(file)
+}
+
+/// Returns a function for `map_err` that adds `path` to an error.
+fn with_path(path: &Path) -> impl FnOnce(io::Error) -> io::Error {
     move |error| io::Error::new(error.kind(), format!("{path:?}: {error}"))
 }
 
@@ -184,13 +229,13 @@ impl fmt::Display for Damage {
     }
 }
 
-impl fmt::Display for Miss {
+impl fmt::Display for NoFileFound {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("found no file to damage")?;
-        self.0
-            .iter()
-            .take(3)
-            .try_for_each(|(path, why)| write!(f, "; {path:?} {why}"))
+        for (path, why) in self.skipped.iter().take(MAX_LISTED_PATHS) {
+            write!(f, "; {path:?} {why}")?;
+        }
+        Ok(())
     }
 }
 
@@ -212,7 +257,7 @@ mod tests {
             "a**",
             "[a",
         ] {
-            assert!(pattern(text).is_err(), "{text}");
+            assert!(parse_pattern(text).is_err(), "{text}");
         }
     }
 
@@ -227,9 +272,9 @@ mod tests {
             ("a..b", "a..b", true),
         ] {
             assert_eq!(
-                pattern(text)
+                parse_pattern(text)
                     .unwrap()
-                    .matches_path_with(Path::new(path), OPTIONS),
+                    .matches_path_with(Path::new(path), MATCH_OPTIONS),
                 matches,
                 "{text} {path}"
             );

@@ -1,22 +1,25 @@
 //! Records what the faults did to files, and explains a failed run with it.
+//!
+//! An *episode* is a stretch of time in which at least one fault is in effect.
 
 use std::collections::BTreeMap;
 
 use peer_node::diag::error::{DetailedKind, Error};
 use peer_report::facts::disk::loss::PowerLoss;
 
-use super::damage::{Damage, Miss};
+use super::damage::{Damage, NoFileFound};
 use crate::nemesis::schedule::{Step, listed};
 
 /// How many damaged files an error lists, and how many lost files of each node.
-const SHOWN: usize = 5;
+const MAX_LISTED_FILES: usize = 5;
 
+/// Creates an error of the nemesis itself.
 pub(crate) fn error(kind: DetailedKind, what: impl Into<String>) -> Error {
     Error::new(kind, "the nemesis", what)
 }
 
 /// What a step did to the node with the name `node`.
-struct Effect<T> {
+struct NodeEffect<T> {
     step: usize,
     node: String,
     what: T,
@@ -37,26 +40,32 @@ pub(crate) struct Evidence<'a> {
     /// `None` until the first power loss.
     pub(crate) losses: Option<Losses>,
     /// The power losses of the last episode that had any.
-    last_losses: Vec<Effect<PowerLoss>>,
-    damages: Vec<Effect<Damage>>,
-    /// For each configured fault that damages files: its last attempt, or `None` once it has
-    /// damaged a file.
-    misses: BTreeMap<String, Option<Effect<Miss>>>,
+    last_losses: Vec<NodeEffect<PowerLoss>>,
+    damages: Vec<NodeEffect<Damage>>,
+    /// For each configured fault that damages files, by its name: whether it has found a file.
+    file_searches: BTreeMap<String, FileSearch>,
+}
+
+enum FileSearch {
+    /// The fault has damaged a file at least once.
+    Succeeded,
+    /// The fault has never found a file. This is its last attempt.
+    Failed(NodeEffect<NoFileFound>),
 }
 
 impl<'a> Evidence<'a> {
     pub(crate) fn new(steps: &'a [Step]) -> Self {
-        let (episode, losses, last_losses, damages, misses) = Default::default();
         Self {
             steps,
-            episode,
-            losses,
-            last_losses,
-            damages,
-            misses,
+            episode: BTreeMap::new(),
+            losses: None,
+            last_losses: Vec::new(),
+            damages: Vec::new(),
+            file_searches: BTreeMap::new(),
         }
     }
 
+    /// Records that the step `index` has begun. `played` is that step with the nodes that it hits.
     pub(crate) fn began(&mut self, index: usize, played: Step, opens_episode: bool) {
         if opens_episode {
             self.episode.clear();
@@ -64,28 +73,41 @@ impl<'a> Evidence<'a> {
         self.episode.insert(index, played);
     }
 
-    pub(super) fn lost_power(&mut self, step: usize, node: &str, loss: PowerLoss) {
+    pub(super) fn record_power_loss(&mut self, step: usize, node: &str, loss: PowerLoss) {
         let losses = self.losses.get_or_insert_default();
         losses.had_files |= loss.had_files();
         losses.had_syncs |= loss.has_synced;
+
         self.last_losses
             .retain(|loss| self.episode.contains_key(&loss.step));
-        self.last_losses.push(Effect {
+        self.last_losses.push(NodeEffect {
             step,
             node: node.to_owned(),
             what: loss,
         });
     }
 
-    pub(super) fn damaged(&mut self, step: usize, node: &str, result: Result<Damage, Miss>) {
-        let (fault, node) = (self.steps[step].action.configured(), node.to_owned());
+    pub(super) fn record_damage(
+        &mut self,
+        step: usize,
+        node: &str,
+        result: Result<Damage, NoFileFound>,
+    ) {
+        let fault = self.steps[step].action.configured();
+        let node = node.to_owned();
+        let has_succeeded = matches!(self.file_searches.get(&fault), Some(FileSearch::Succeeded));
+
         match result {
             Ok(what) => {
-                self.damages.push(Effect { step, node, what });
-                self.misses.insert(fault, None);
+                self.damages.push(NodeEffect { step, node, what });
+                self.file_searches.insert(fault, FileSearch::Succeeded);
             }
-            Err(_) if matches!(self.misses.get(&fault), Some(None)) => {}
-            Err(what) => drop(self.misses.insert(fault, Some(Effect { step, node, what }))),
+            Err(_) if has_succeeded => {}
+            Err(what) => {
+                let attempt = NodeEffect { step, node, what };
+                self.file_searches
+                    .insert(fault, FileSearch::Failed(attempt));
+            }
         }
     }
 
@@ -101,13 +123,17 @@ impl<'a> Evidence<'a> {
     /// Whether the last episode lost or damaged data, so that more time is unlikely to help the
     /// cluster.
     pub(crate) fn has_destroyed_data(&self) -> bool {
-        let lost = self
-            .last_losses
+        let lossy_steps = self.losses_with_changed_files().map(|loss| loss.step);
+        let damaging_steps = self.damages.iter().map(|damage| damage.step);
+        lossy_steps
+            .chain(damaging_steps)
+            .any(|step| self.episode.contains_key(&step))
+    }
+
+    fn losses_with_changed_files(&self) -> impl Iterator<Item = &NodeEffect<PowerLoss>> {
+        self.last_losses
             .iter()
             .filter(|loss| !loss.what.files().is_empty())
-            .map(|loss| loss.step);
-        lost.chain(self.damages.iter().map(|damage| damage.step))
-            .any(|step| self.episode.contains_key(&step))
     }
 
     /// Returns the last step that damaged a file of this node.
@@ -120,56 +146,51 @@ impl<'a> Evidence<'a> {
 
     /// Adds the overlapping faults to an error whose first line does not name them all.
     pub(crate) fn with_overlaps(&self, error: Error) -> Error {
-        match self.episode().filter(|_| self.episode.len() > 1) {
-            Some(faults) => error.note(&format!("the last overlapping faults: {faults}")),
-            None => error,
+        if self.episode.len() <= 1 {
+            return error;
         }
+        let faults = listed(self.episode_steps());
+        error.note(&format!("the last overlapping faults: {faults}"))
     }
 
     /// Adds the files that the last power losses changed, and the last damaged files.
-    pub(crate) fn with_files(&self, error: Error) -> Error {
-        let mut notes = Vec::new();
-        for Effect { step, node, what } in self
-            .last_losses
-            .iter()
-            .filter(|loss| !loss.what.files().is_empty())
-        {
-            notes.push(format!(
-                "`{}` changed these files of `{node}`:",
-                self.steps[*step]
-            ));
-            notes.extend(
-                what.files()
-                    .iter()
-                    .take(SHOWN)
-                    .map(|file| format!("  {file}")),
-            );
-            let others = what.files().len().saturating_sub(SHOWN);
-            notes.extend(
-                (others > 0).then(|| format!("  and {others} more; the node's output lists them")),
-            );
+    pub(crate) fn with_files(&self, mut error: Error) -> Error {
+        for NodeEffect { step, node, what } in self.losses_with_changed_files() {
+            let step = &self.steps[*step];
+            error = error.note(&format!("`{step}` changed these files of `{node}`:"));
+            for file in what.files().iter().take(MAX_LISTED_FILES) {
+                error = error.note(&format!("  {file}"));
+            }
+
+            let unlisted = what.files().len().saturating_sub(MAX_LISTED_FILES);
+            if unlisted > 0 {
+                error = error.note(&format!(
+                    "  and {unlisted} more; the node's output lists them"
+                ));
+            }
         }
-        for Effect { step, node, what } in &self.damages[self.damages.len().saturating_sub(SHOWN)..]
-        {
-            notes.push(format!("`{}` {what} of `{node}`", self.steps[*step]));
+
+        let first_listed = self.damages.len().saturating_sub(MAX_LISTED_FILES);
+        for NodeEffect { step, node, what } in &self.damages[first_listed..] {
+            let step = &self.steps[*step];
+            error = error.note(&format!("`{step}` {what} of `{node}`"));
         }
-        notes.iter().fold(error, |error, note| error.note(note))
+        error
     }
 
     /// Fails if a fault has looked for files to damage, and never found one.
     pub(crate) fn check_patterns(&self) -> Result<(), Error> {
-        let Some((fault, Effect { node, what, .. })) = self
-            .misses
-            .iter()
-            .find_map(|it| Some((it.0, it.1.as_ref()?)))
-        else {
-            return Ok(());
-        };
-        let what = format!(
-            "`{fault}` tested nothing: its pattern never matched a file\nin `{node}` it {what}"
-        );
-        let hint = "the pattern is relative to the node's directory, and `*` matches no `/`; begin \
-                    it with `**/` to search all subdirectories";
-        Err(error(DetailedKind::Returned, what).hint(hint))
+        for (fault, search) in &self.file_searches {
+            if let FileSearch::Failed(NodeEffect { node, what, .. }) = search {
+                let what = format!(
+                    "`{fault}` tested nothing: its pattern never matched a file\n\
+                     in `{node}` it {what}"
+                );
+                let hint = "the pattern is relative to the node's directory, and `*` matches no \
+                            `/`; begin it with `**/` to search all subdirectories";
+                return Err(error(DetailedKind::Returned, what).hint(hint));
+            }
+        }
+        Ok(())
     }
 }

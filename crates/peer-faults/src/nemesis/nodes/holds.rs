@@ -1,4 +1,15 @@
 //! Decides what happens to a node when one of several faults on it ends.
+//!
+//! Each fault has a *hold* on the node. The node comes back only when the last hold that keeps it
+//! down or paused is released:
+//!
+//! ```text
+//! event               holds          remedy
+//! step 0 kills        Down
+//! step 1 pauses       Down, Paused
+//! step 0 ends         Paused         nothing, because the node must not run yet
+//! step 1 ends                        restart the node
+//! ```
 
 use std::time::Duration;
 
@@ -7,7 +18,7 @@ use std::time::Duration;
 pub(crate) enum Hold {
     Down,
     Paused,
-    /// The node may go down, and then stays down.
+    /// The node may exit by itself, and then stays down.
     MayLeave,
     SlowSyncs(Duration),
 }
@@ -19,13 +30,14 @@ pub(crate) enum Remedy {
     Resume,
     /// Restart the node, which these steps took down.
     Restart(Vec<usize>),
-    /// Delay the syncs as another fault still requires, or no longer.
+    /// Delay the syncs as another fault still requires. `None` ends the delay.
     DelaySyncs(Option<Duration>),
 }
 
 /// The faults on one node, each identified by the index of its step.
 #[derive(Debug, Default)]
 pub(crate) struct Holds {
+    /// Each step with its hold, oldest first.
     active: Vec<(usize, Hold)>,
     /// The steps that took the node down. The nemesis restarts only a node that it took down.
     downed_by: Vec<usize>,
@@ -40,36 +52,46 @@ impl Holds {
 
     pub(crate) fn add(&mut self, step: usize, hold: Hold) {
         self.active.push((step, hold));
-        self.downed_by.extend((hold == Hold::Down).then_some(step));
+        if hold == Hold::Down {
+            self.downed_by.push(step);
+        }
     }
 
+    /// Removes the hold of `step`. `is_down` says whether the node is down now.
     pub(super) fn release(&mut self, step: usize, is_down: bool) -> Remedy {
         let Some(index) = self.active.iter().position(|(holder, _)| *holder == step) else {
             return Remedy::Nothing;
         };
         let (_, hold) = self.active.remove(index);
+
         if !is_down && !self.has(Hold::Down) {
-            // The workload may have restarted the node.
+            // The workload may have restarted the node, so the nemesis no longer has to.
             self.downed_by.clear();
         }
-        self.downed_by
-            .extend((is_down && hold == Hold::MayLeave).then_some(step));
-        let is_held = [Hold::Down, Hold::Paused, Hold::MayLeave]
-            .into_iter()
-            .any(|hold| self.has(hold));
+        if is_down && hold == Hold::MayLeave {
+            // The node has used its permission to exit.
+            self.downed_by.push(step);
+        }
+
         match hold {
-            Hold::SlowSyncs(_) => {
-                Remedy::DelaySyncs(self.active.iter().rev().find_map(|(_, hold)| match hold {
-                    Hold::SlowSyncs(delay) => Some(*delay),
-                    _ => None,
-                }))
-            }
+            Hold::SlowSyncs(_) => Remedy::DelaySyncs(self.newest_sync_delay()),
             Hold::Paused if !is_down && !self.has(Hold::Paused) => Remedy::Resume,
-            _ if is_down && !is_held && !self.downed_by.is_empty() => {
+            _ if is_down && !self.prevents_restart() && !self.downed_by.is_empty() => {
                 Remedy::Restart(std::mem::take(&mut self.downed_by))
             }
             _ => Remedy::Nothing,
         }
+    }
+
+    fn prevents_restart(&self) -> bool {
+        self.has(Hold::Down) || self.has(Hold::Paused) || self.has(Hold::MayLeave)
+    }
+
+    fn newest_sync_delay(&self) -> Option<Duration> {
+        self.active.iter().rev().find_map(|(_, hold)| match hold {
+            Hold::SlowSyncs(delay) => Some(*delay),
+            _ => None,
+        })
     }
 
     fn has(&self, hold: Hold) -> bool {
@@ -83,12 +105,12 @@ mod tests {
     use super::Remedy::{DelaySyncs, Nothing, Restart, Resume};
     use super::*;
 
+    /// Adds a hold for each step, and releases the steps in this `order`.
     fn remedies<const N: usize>(added: [Hold; N], order: [usize; N], is_down: bool) -> [Remedy; N] {
         let mut holds = Holds::default();
-        added
-            .into_iter()
-            .enumerate()
-            .for_each(|(step, hold)| holds.add(step, hold));
+        for (step, hold) in added.into_iter().enumerate() {
+            holds.add(step, hold);
+        }
         order.map(|step| holds.release(step, is_down))
     }
 

@@ -1,11 +1,23 @@
 //! Injects and heals faults. Each fault runs as its own future, so that faults can overlap.
+//!
+//! A fault shows its [`Stage`] on the board. For `kill 0 for 2s`:
+//!
+//! ```text
+//! Beginning   kill the node
+//! InEffect    wait until 2 s have passed and the board has released the fault, or the run stops
+//! Ending      a network, clock or custom fault is undone in this stage
+//! Restoring   restart the node, unless another fault still holds it
+//! ```
+//!
+//! This file has what all faults share, and the faults of the network. The other kinds of fault
+//! have a module each.
 
-mod callbacks;
+mod built_in;
 mod clocks;
+mod custom;
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::pin::Pin;
 use std::time::Duration;
 
 use peer_base::util::io_thread;
@@ -16,29 +28,34 @@ use tokio::sync::watch;
 
 use super::board::{Board, Stage};
 use super::cluster::Cluster;
-use super::damage::{self, Damage, Miss};
+use super::controller::{NodeController, NotHealed};
 use super::evidence::{Evidence, error};
-use super::holds::Hold;
-use super::member::{Member, NotHealed, unless_down};
-use crate::nemesis::schedule::{Action, Harm, Schedule, Step, Target, listed};
-
-/// The period in which a slow node runs once. Linux uses the same for the processor quota of a
-/// container.
-const PERIOD: Duration = Duration::from_millis(100);
+use crate::nemesis::schedule::{Action, Schedule, Step, Target, listed};
+use crate::network::NetFault;
 
 pub(crate) struct Injector<'a> {
     cluster: &'a Cluster,
     steps: &'a [Step],
+    /// Whether the schedule has faults that overlap.
     has_overlaps: bool,
     /// Whether a later pass or round can make up for a fault without an effect.
     is_repeated: bool,
+    /// The limit that `Nemesis::recovery` sets.
     recovery: Duration,
     stop: &'a watch::Sender<bool>,
-    members: Vec<Member>,
+    /// The controller of each node, by rank.
+    controllers: Vec<NodeController>,
     /// The steps that have been on the board together with another one.
     overlapped: RefCell<BTreeSet<usize>>,
     pub(crate) board: Board,
     pub(crate) evidence: RefCell<Evidence<'a>>,
+}
+
+/// Whether a fault has found anything to act on.
+#[derive(Clone, Copy, PartialEq)]
+enum Impact {
+    Effective,
+    Idle,
 }
 
 impl<'a> Injector<'a> {
@@ -50,27 +67,22 @@ impl<'a> Injector<'a> {
         recovery: Duration,
         stop: &'a watch::Sender<bool>,
     ) -> Self {
-        let members = (0..)
+        let controllers = (0..)
             .zip(&cluster.nodes)
-            .map(|(rank, node)| Member::new(node.clone(), rank, recovery))
+            .map(|(rank, node)| NodeController::new(node.clone(), rank, recovery))
             .collect();
-        let (steps, has_overlaps, board) = (
-            &schedule.steps[..],
-            schedule.has_overlaps(),
-            Board::default(),
-        );
-        let (overlapped, evidence) = (RefCell::default(), Evidence::new(steps).into());
+
         Self {
             cluster,
-            steps,
-            has_overlaps,
+            steps: &schedule.steps,
+            has_overlaps: schedule.has_overlaps(),
             is_repeated,
             recovery,
             stop,
-            members,
-            overlapped,
-            board,
-            evidence,
+            controllers,
+            overlapped: RefCell::default(),
+            board: Board::default(),
+            evidence: RefCell::new(Evidence::new(&schedule.steps)),
         }
     }
 
@@ -84,343 +96,261 @@ impl<'a> Injector<'a> {
         remark: &str,
         took_effect: impl FnOnce(),
     ) -> Result<(), Error> {
-        let step = &self.steps[index];
+        self.record_overlaps();
+
+        let action = &self.steps[index].action;
+        if let Action::Clock(fault) = action {
+            return self
+                .run_clock_fault(index, *fault, hit, remark, took_effect)
+                .await;
+        }
+
+        let network_fault = self
+            .while_hindering(self.cluster.begin_network_fault(action, hit))
+            .await
+            .map_err(|error| self.injection_error(index, error))?;
+        match network_fault {
+            Some(fault) => {
+                self.run_network_fault(index, &fault, remark, took_effect)
+                    .await
+            }
+            None => self.run_node_fault(index, hit, remark, took_effect).await,
+        }
+    }
+
+    fn record_overlaps(&self) {
         let on_board: Vec<usize> = self.board.read(|faults| faults.0.keys().copied().collect());
         if on_board.len() > 1 {
             self.overlapped.borrow_mut().extend(on_board);
         }
-        if let Action::Clock(fault) = step.action {
-            return self.run_clock(index, fault, hit, remark, took_effect).await;
+    }
+
+    fn has_overlapped(&self, index: usize) -> bool {
+        self.overlapped.borrow().contains(&index)
+    }
+
+    /// Whether it is acceptable that a fault has no effect this time. Another fault may have
+    /// silenced the nodes, and a trigger may fire at a quiet moment. That is worth a warning only
+    /// if the fault never has an effect.
+    fn may_be_idle(&self, index: usize) -> bool {
+        self.is_repeated || self.has_overlapped(index) || self.steps[index].trigger.is_some()
+    }
+
+    /// Keeps a network fault that has begun in effect, and heals it.
+    async fn run_network_fault(
+        &self,
+        index: usize,
+        fault: &NetFault,
+        remark: &str,
+        took_effect: impl FnOnce(),
+    ) -> Result<(), Error> {
+        if let Some(band) = &fault.band {
+            band.set_detail(remark);
         }
-        let network = self
-            .hindering(self.cluster.disturb_network(&step.action, hit))
-            .await;
-        if let Some(fault) = network.map_err(|error| self.not_begun(index, error))? {
-            fault.band.iter().for_each(|band| band.set_detail(remark));
-            self.last(index, Some(|| {})).await;
-            let healed = if self.is_excused(index) {
-                fault.heal_without_doubt().await
-            } else {
-                fault.heal().await.map(|()| true)
-            };
-            if healed.map_err(|error| {
-                self.not_healed(NotHealed {
-                    steps: vec![index],
-                    error,
-                })
-            })? {
+        self.wait_until_due(index, Impact::Effective).await;
+
+        let healing_error = |error| self.healing_error(&[index], error);
+        if self.may_be_idle(index) {
+            let has_met_traffic = fault.heal_without_warning().await.map_err(healing_error)?;
+            if has_met_traffic {
                 took_effect();
+            }
+        } else {
+            // The network itself warns if the fault has met no traffic. A second warning is
+            // needless, so the fault counts as effective.
+            fault.heal().await.map_err(healing_error)?;
+            took_effect();
+        }
+        Ok(())
+    }
+
+    /// Runs a fault that acts on each of its nodes through the node's controller.
+    async fn run_node_fault(
+        &self,
+        index: usize,
+        hit: &[Peer],
+        remark: &str,
+        took_effect: impl FnOnce(),
+    ) -> Result<(), Error> {
+        let outsiders = self.controllers_for_outsiders(hit);
+        let targets = self.available_targets(hit, &outsiders).await;
+        if targets.is_empty() {
+            // A fault that can overlap others still takes its time on the board.
+            if self.has_overlaps {
+                self.wait_until_due(index, Impact::Idle).await;
             }
             return Ok(());
         }
-        // A role may return a peer that is not among the nodes of the nemesis.
-        let is_outside = |node: &&Peer| self.cluster.rank_of(node).is_none();
-        let outsiders = hit
-            .iter()
-            .filter(is_outside)
-            .map(|node| Member::new(node.clone(), self.members.len() as u64, self.recovery));
-        let (outsiders, mut members): (Vec<_>, _) = (outsiders.collect(), Vec::new());
-        for member in self.members.iter().chain(&outsiders) {
-            if hit
-                .iter()
-                .any(|node| node.handle.is_same_peer(&member.node.handle))
-                && member.turn().await.is_some()
-            {
-                members.push(member);
-            }
-        }
-        let band = self.band(step, &members, remark);
+
+        let step = &self.steps[index];
+        let band = self.begin_band_of_step(step, &targets, remark);
         let result = match &step.action {
-            _ if members.is_empty() && !self.has_overlaps => Ok(()),
-            _ if members.is_empty() => {
-                self.last(index, None::<fn()>).await;
-                Ok(())
-            }
             Action::Custom(name) => {
-                let custom = self
-                    .cluster
-                    .customs
-                    .named(name)
-                    .map_err(|why| error(DetailedKind::BadOption, why.to_string()))?;
-                self.run_custom(index, custom, &members, took_effect).await
+                let custom = self.cluster.customs.named(name);
+                let custom =
+                    custom.map_err(|why| error(DetailedKind::BadOption, why.to_string()))?;
+                self.run_custom(index, custom, &targets, took_effect).await
             }
-            Action::Slow(share) => self.run_slow(index, *share, &members, took_effect).await,
+            Action::Slow(share) => self.run_slow(index, *share, &targets, took_effect).await,
             _ => {
-                self.run_built_in(index, &members, remark, took_effect)
+                self.run_built_in(index, &targets, remark, took_effect)
                     .await
             }
         };
-        band.inspect(FaultBand::end);
+
+        if let Some(band) = band {
+            band.end();
+        }
         result
     }
 
-    /// Whether a fault may have had no effect this time. Another fault may have silenced the nodes,
-    /// and a trigger may fire at a quiet moment. That is worth a warning only if the fault never
-    /// has an effect.
-    fn is_excused(&self, index: usize) -> bool {
-        self.is_repeated
-            || self.overlapped.borrow().contains(&index)
-            || self.steps[index].trigger.is_some()
+    /// Creates controllers for the peers in `hit` that are not among the nodes of the nemesis. A
+    /// role may return such a peer.
+    fn controllers_for_outsiders(&self, hit: &[Peer]) -> Vec<NodeController> {
+        let rank = self.controllers.len() as u64;
+        hit.iter()
+            .filter(|node| self.cluster.rank_of(node).is_none())
+            .map(|node| NodeController::new(node.clone(), rank, self.recovery))
+            .collect()
     }
 
-    /// Begins the band of a fault on the report's timeline. A fault of a disk or a file has its own
-    /// band for each node.
-    fn band(
+    /// Returns the controllers of the nodes in `hit`, except of those that are down for another
+    /// reason than a fault.
+    async fn available_targets<'c>(
+        &'c self,
+        hit: &[Peer],
+        outsiders: &'c [NodeController],
+    ) -> Vec<&'c NodeController> {
+        let mut targets = Vec::new();
+        for controller in self.controllers.iter().chain(outsiders) {
+            let handle = &controller.node.handle;
+            let is_hit = hit.iter().any(|node| node.handle.is_same_peer(handle));
+            if !is_hit {
+                continue;
+            }
+
+            let accepts_faults = controller.lock_for_fault().await.is_some();
+            if accepts_faults {
+                targets.push(controller);
+            }
+        }
+        targets
+    }
+
+    /// Begins the band of a fault on the report's timeline. Returns `None` for a fault of a disk or
+    /// a file, which has its own band for each node.
+    fn begin_band_of_step(
         &self,
-        Step { action, target, .. }: &Step,
-        members: &[&Member],
+        step: &Step,
+        targets: &[&NodeController],
         remark: &str,
     ) -> Option<FaultBand> {
-        let label = match action {
-            _ if members.is_empty() => return None,
+        let label = match &step.action {
             Action::Custom(name) => name.clone(),
-            Action::Kill | Action::Pause | Action::Slow(_) => action.to_string(),
+            Action::Kill | Action::Pause | Action::Slow(_) => step.action.to_string(),
             _ => return None,
         };
-        let shown = members
-            .iter()
-            .map(|member| member.node.handle.id().display_name())
-            .collect::<Vec<_>>()
-            .join(", ");
-        let text = if *target == Target::All {
+        let text = if step.target == Target::All {
             format!("{label} all")
         } else {
-            format!("{shown}: {label}")
+            let names: Vec<_> = targets
+                .iter()
+                .map(|target| target.node.handle.id().display_name())
+                .collect();
+            format!("{}: {label}", names.join(", "))
         };
-        Some(self.begin_band(text, members)).inspect(|band| band.set_detail(remark))
+
+        let band = self.begin_band(text, targets);
+        band.set_detail(remark);
+        Some(band)
     }
 
-    fn begin_band(&self, text: String, members: &[&Member]) -> FaultBand {
-        let band = FaultBand::begin(
-            text,
-            members
-                .iter()
-                .map(|member| member.node.handle.id().name.to_string())
-                .collect(),
-        );
+    fn begin_band(&self, text: String, targets: &[&NodeController]) -> FaultBand {
+        let names = targets
+            .iter()
+            .map(|target| target.node.handle.id().name.to_string())
+            .collect();
+
+        let band = FaultBand::begin(text, names);
         self.cluster.scope.add_fault_band(&band);
         band
     }
 
-    /// Runs `work`, during which a fault may keep any node from booting, and any function of the
-    /// test from succeeding.
-    async fn hindering<T>(&self, work: impl Future<Output = T>) -> T {
-        let hindered = self.cluster.nodes.iter().filter(|_| self.has_overlaps);
-        let _hindrances: Vec<_> = hindered
-            .map(|node| node.handle.allowances().begin_hindrance())
-            .collect();
+    /// Runs `work`, and meanwhile marks all nodes as hindered: this fault may keep them from
+    /// booting, and the test's functions from succeeding. The time limits of overlapping faults
+    /// count only while a node is not hindered.
+    async fn while_hindering<T>(&self, work: impl Future<Output = T>) -> T {
+        let mut hindrances = Vec::new();
+        if self.has_overlaps {
+            for node in &self.cluster.nodes {
+                hindrances.push(node.handle.allowances().begin_hindrance());
+            }
+        }
         work.await
     }
 
-    /// Keeps a fault in effect until it has lasted for its duration and the board has released it,
-    /// or until the run stops. `took_effect` is `None` if the fault has found nothing to act on.
-    async fn last(&self, index: usize, took_effect: Option<impl FnOnce()>) {
-        let is_idle = took_effect.map(|report| report()).is_none();
+    /// Waits until a fault is due to end: it has lasted for its duration and the board has released
+    /// it, or the run stops. The fault is in the stage `InEffect` meanwhile, and then in `Ending`.
+    async fn wait_until_due(&self, index: usize, impact: Impact) {
         self.board.change(index, |entry| {
-            (entry.stage, entry.is_idle) = (Stage::InEffect, is_idle)
+            entry.stage = Stage::InEffect;
+            entry.is_idle = impact == Impact::Idle;
         });
-        let released = self
-            .board
-            .until(|faults| faults.0.get(&index).is_none_or(|entry| entry.is_released));
+
+        let due = async {
+            let duration = io_thread::sleep(self.steps[index].lasting);
+            tokio::join!(duration, self.board.until_released(index));
+        };
         let mut stop = self.stop.subscribe();
         tokio::select! {
             () = io_thread::wait_until_set(&mut stop) => {}
-            _ = self.hindering(async { tokio::join!(io_thread::sleep(self.steps[index].lasting), released) }) => {}
+            () = self.while_hindering(due) => {}
         }
-        self.board
-            .change(index, |entry| entry.stage = Stage::Ending);
+
+        self.board.set_stage(index, Stage::Ending);
     }
 
-    async fn run_slow(
-        &self,
-        index: usize,
-        share: f64,
-        members: &[&Member],
-        took_effect: impl FnOnce(),
-    ) -> Result<(), Error> {
-        let (is_over, running) = (Cell::new(false), PERIOD.mul_f64(share));
-        let slowed = at_once(members, async |member| {
-            while !is_over.get() {
-                let withheld = member
-                    .node
-                    .handle
-                    .pause_silently_for(PERIOD - running)
-                    .await;
-                withheld.inspect_err(|_| self.stop.send_modify(|stop| *stop = true))?;
-                io_thread::sleep(running).await;
-            }
-            Ok(())
-        });
-        let ((_, slowed), ()) = tokio::join!(slowed, async {
-            self.last(index, Some(took_effect)).await;
-            is_over.set(true);
-        });
-        slowed.map_err(|error| self.not_begun(index, error))
+    /// Ends the schedule and all faults.
+    fn stop_run(&self) {
+        self.stop.send_replace(true);
     }
 
-    async fn run_built_in(
-        &self,
-        index: usize,
-        members: &[&Member],
-        remark: &str,
-        took_effect: impl FnOnce(),
-    ) -> Result<(), Error> {
-        let bands = RefCell::new(Vec::new());
-        let (effects, begun) = self
-            .hindering(at_once(members, async |member| {
-                unless_down(self.begin(index, member, remark, &bands).await)
-            }))
-            .await;
-        match begun {
-            Ok(()) => {
-                self.last(index, effects.contains(&Some(true)).then_some(took_effect))
-                    .await
-            }
-            Err(_) => self.stop.send_modify(|stop| *stop = true),
-        }
-        self.board
-            .change(index, |entry| entry.stage = Stage::Restoring);
-        let (_, healed) = at_once(members, async |member| self.release(index, member).await).await;
-        bands.take().iter().for_each(FaultBand::end);
-        begun
-            .map_err(|error| self.not_begun(index, error))
-            .and(healed)
+    async fn release(&self, index: usize, target: &NodeController) -> Result<(), Error> {
+        let released = target.release(index).await;
+        released.map_err(|NotHealed { steps, error }| self.healing_error(&steps, error))
     }
 
-    /// Injects a built-in fault into one node. Returns whether that had an effect.
-    async fn begin(
-        &self,
-        index: usize,
-        member: &Member,
-        remark: &str,
-        bands: &RefCell<Vec<FaultBand>>,
-    ) -> Result<bool, Error> {
-        let (Some(mut turn), node) = (member.turn().await, &member.node) else {
-            return Ok(false);
-        };
-        let add_remark = || {
-            self.cluster
-                .scope
-                .last_fault_band_of(&node.handle.id().name)
-                .inspect(|band| band.set_detail(remark))
-        };
-        match &self.steps[index].action {
-            Action::Pause => {
-                let is_up = !member.is_down();
-                if is_up {
-                    node.pause().await?;
-                }
-                turn.hold(index, Hold::Paused);
-                return Ok(is_up);
-            }
-            Action::DelaySyncs(delay) => {
-                node.disk().delay_syncs(*delay).await?;
-                add_remark();
-                turn.hold(index, Hold::SlowSyncs(*delay));
-            }
-            action @ (Action::PowerOff | Action::TornPowerOff(_)) => {
-                let tear = if let Action::TornPowerOff(seed) = action {
-                    Some(seed)
-                } else {
-                    None
-                };
-                turn.end_restart().await?;
-                let loss = node
-                    .disk()
-                    .power_off(tear.map(|seed| seed.wrapping_add(member.rank)))
-                    .await?;
-                turn.hold(index, Hold::Down);
-                add_remark();
-                self.evidence
-                    .borrow_mut()
-                    .lost_power(index, &node.handle.id().name, loss);
-            }
-            action => {
-                turn.kill().await?;
-                turn.hold(index, Hold::Down);
-                if let Action::Damage {
-                    harm,
-                    seed,
-                    pattern,
-                } = action
-                {
-                    let Some(result) = damage_file(member, *harm, *seed, pattern).await? else {
-                        return Ok(false);
-                    };
-                    let text = format!(
-                        "{harm} ({})",
-                        result
-                            .as_ref()
-                            .map_or_else(Miss::to_string, Damage::to_string)
-                    );
-                    node.handle.note_fault(&text);
-                    bands.borrow_mut().push(self.begin_band(
-                        format!("{}: {text}", node.handle.id().display_name()),
-                        &[member],
-                    ));
-                    add_remark();
-                    let is_damaged = result.is_ok();
-                    self.evidence
-                        .borrow_mut()
-                        .damaged(index, &node.handle.id().name, result);
-                    return Ok(is_damaged);
-                }
-            }
-        }
-        Ok(true)
+    fn injection_error(&self, index: usize, error: Error) -> Error {
+        let step = &self.steps[index];
+        error.context(format!("the nemesis could not inject `{step}`"))
     }
 
-    async fn release(&self, index: usize, member: &Member) -> Result<(), Error> {
-        member
-            .release(index)
-            .await
-            .map_err(|failure| self.not_healed(failure))
-    }
-
-    fn not_begun(&self, index: usize, error: Error) -> Error {
-        error.context(format!(
-            "the nemesis could not inject `{}`",
-            self.steps[index]
-        ))
-    }
-
-    fn not_healed(&self, NotHealed { steps, error }: NotHealed) -> Error {
-        error.context(format!(
-            "the nemesis could not heal {}",
-            listed(steps.iter().map(|step| &self.steps[*step]))
-        ))
+    /// `indexes` has the steps whose effect remains.
+    fn healing_error(&self, indexes: &[usize], error: Error) -> Error {
+        let steps = listed(indexes.iter().map(|index| &self.steps[*index]));
+        error.context(format!("the nemesis could not heal {steps}"))
     }
 }
 
-/// Damages a file of a node that is down. Returns `None` if the workload has restarted the node.
-async fn damage_file(
-    Member { node, rank, .. }: &Member,
-    harm: Harm,
-    seed: u64,
-    pattern: &str,
-) -> Result<Option<Result<Damage, Miss>>, Error> {
-    let failed = |kind, why: String| Error::new(kind, harm.to_string(), why).on(node.node());
-    let pattern =
-        damage::pattern(pattern).map_err(|why| failed(DetailedKind::BadOption, why.to_string()))?;
-    let seed = seed.wrapping_add(*rank);
-    let edit = node
-        .handle
-        .edit_while_down(move |directory| damage::inflict(directory, &pattern, harm, seed));
-    edit.await
-        .transpose()
-        .map_err(|why| failed(DetailedKind::Io, why.to_string()))
-}
-
-/// Runs `act` on all items concurrently, because a node may not become ready without the others.
-/// Returns the results, and the first error.
-async fn at_once<I, T>(
+/// Runs `action` on all items concurrently, because a node may not become ready without the others.
+/// Waits for all of them, even after an error, and returns the first error.
+async fn run_concurrently<I, T>(
     items: &[I],
-    act: impl AsyncFn(&I) -> Result<T, Error>,
-) -> (Vec<T>, Result<(), Error>) {
-    let mut pending: Vec<Pin<Box<_>>> = items.iter().map(|item| Box::pin(act(item))).collect();
-    let (mut done, mut result) = (Vec::new(), Ok(()));
-    while let Some(next) = io_thread::next_completed(&mut pending).await {
-        result = result.and(next.map(|value| done.push(value)));
+    action: impl AsyncFn(&I) -> Result<T, Error>,
+) -> Result<Vec<T>, Error> {
+    let mut pending: Vec<_> = items.iter().map(|item| Box::pin(action(item))).collect();
+
+    let mut values = Vec::new();
+    let mut first_error = None;
+    while let Some(result) = io_thread::next_completed(&mut pending).await {
+        match result {
+            Ok(value) => values.push(value),
+            Err(error) => first_error = first_error.or(Some(error)),
+        }
     }
-    (done, result)
+
+    match first_error {
+        Some(error) => Err(error),
+        None => Ok(values),
+    }
 }

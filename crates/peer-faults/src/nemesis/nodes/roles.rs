@@ -1,4 +1,7 @@
 //! Finds the nodes that have the roles of a test, and aims recorded faults at them.
+//!
+//! A *role*, such as "leader", has a function of the test that finds its node. That node is the
+//! *holder* of the role. Names of roles are compared without regard to case.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -15,10 +18,10 @@ use super::board::Board;
 use crate::nemesis::bad_fault::BadFault;
 use crate::nemesis::schedule::{Holder, is_role};
 
-/// How long a fault waits for the one answer with which it records a role.
-const GLANCE: Duration = Duration::from_millis(500);
+/// How long a fault waits for a single lookup of a role that it only records.
+const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a fault waits for a role that its ranks assume. After that it hits those ranks.
-const ASSUMED: Duration = Duration::from_secs(2);
+const ASSUMED_ROLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Makes one attempt to find the node with a role.
 pub(crate) type Finder<'a> =
@@ -28,7 +31,7 @@ pub(crate) type Finder<'a> =
 pub(crate) struct Roles<'a> {
     finders: Vec<(String, Finder<'a>)>,
     /// Locked during each call of a finder, because the finders may share a connection.
-    turn: Mutex<()>,
+    finder_lock: Mutex<()>,
     /// The roles that were looked up, in lower case, each with whether it ever had a node.
     pub(crate) asked: RefCell<BTreeMap<String, bool>>,
 }
@@ -53,42 +56,37 @@ impl<'a> Roles<'a> {
         if !is_role(role) {
             return Err(BadFault::RoleName(role.to_owned()));
         }
+
         let found = self
             .finders
             .iter()
             .find(|(name, _)| name.eq_ignore_ascii_case(role));
-        let known = || self.names().map(str::to_owned).collect();
-        found
-            .map(|(_, finder)| finder)
-            .ok_or_else(|| BadFault::UnknownRole {
+        match found {
+            Some((_, finder)) => Ok(finder),
+            None => Err(BadFault::UnknownRole {
                 role: role.to_owned(),
-                known: known(),
-            })
+                known: self.names().map(str::to_owned).collect(),
+            }),
+        }
     }
 
+    /// Makes one attempt to find the holder of `role`, and records it in `asked`.
     async fn find(&self, role: &str) -> Result<Peer, String> {
-        let _turn = self.turn.lock().await;
-        self.asked
-            .borrow_mut()
-            .entry(role.to_ascii_lowercase())
-            .or_default();
+        let _locked = self.finder_lock.lock().await;
+        let key = role.to_ascii_lowercase();
+        self.asked.borrow_mut().entry(key.clone()).or_insert(false);
+
         let finder = self.finder(role).map_err(|why| why.to_string())?;
-        finder().await.inspect(|_| {
-            _ = self
-                .asked
-                .borrow_mut()
-                .insert(role.to_ascii_lowercase(), true)
-        })
+        let node = finder().await?;
+        self.asked.borrow_mut().insert(key, true);
+        Ok(node)
     }
 
     /// Returns the node that has `role`, or `None` if the role is still vacant after `limit`.
     pub(crate) async fn holder_within(&self, role: &str, limit: Duration) -> Option<Peer> {
-        io_thread::within(
-            Deadline::after(limit),
-            eventually(UNLIMITED, || self.find(role)),
-        )
-        .await?
-        .ok()
+        let deadline = Deadline::after(limit);
+        let search = eventually(UNLIMITED, || self.find(role));
+        io_thread::within(deadline, search).await?.ok()
     }
 
     /// Returns the node that has `role`, or else why the last attempt failed. `limit` counts only
@@ -99,20 +97,25 @@ impl<'a> Roles<'a> {
         board: &Board,
         limit: Duration,
     ) -> Result<Peer, Option<String>> {
-        let problem = Cell::new(None);
+        let last_problem = Cell::new(None);
         let find = async || {
-            self.find(role)
-                .await
-                .inspect_err(|why| problem.set(Some(why.clone())))
+            let found = self.find(role).await;
+            if let Err(why) = &found {
+                last_problem.set(Some(why.clone()));
+            }
+            found
         };
+
+        // Search without a limit until the board is empty, and then with `limit`. If a fault begins
+        // during the limited search, that gives `None`, and the search begins again.
         loop {
-            let found = tokio::select! {
+            let result = tokio::select! {
                 biased;
                 () = board.until_empty() => board.while_empty(eventually(limit, &find)).await,
-                found = eventually(UNLIMITED, &find) => Some(found),
+                result = eventually(UNLIMITED, &find) => Some(result),
             };
-            if let Some(found) = found {
-                return found.map_err(|_| problem.take());
+            if let Some(result) = result {
+                return result.map_err(|_| last_problem.take());
             }
         }
     }
@@ -121,54 +124,73 @@ impl<'a> Roles<'a> {
     /// waits a little for those in `assumed`.
     pub(crate) async fn holders(&self, known: &str, assumed: &[Holder]) -> Vec<(String, Peer)> {
         let mut holders = Vec::new();
-        for role in self
-            .names()
-            .filter(|role| !role.eq_ignore_ascii_case(known))
-        {
-            let node = if assumed
-                .iter()
-                .any(|holder| holder.role.eq_ignore_ascii_case(role))
-            {
-                self.holder_within(role, ASSUMED).await
+        for role in self.names() {
+            if role.eq_ignore_ascii_case(known) {
+                continue;
+            }
+
+            let node = if find_holder(assumed, role).is_some() {
+                self.holder_within(role, ASSUMED_ROLE_TIMEOUT).await
             } else {
-                io_thread::within(Deadline::after(GLANCE), self.find(role))
-                    .await
-                    .and_then(Result::ok)
+                let deadline = Deadline::after(LOOKUP_TIMEOUT);
+                let found = io_thread::within(deadline, self.find(role)).await;
+                found.and_then(Result::ok)
             };
-            holders.extend(node.map(|node| (role.to_owned(), node)));
+            if let Some(node) = node {
+                holders.push((role.to_owned(), node));
+            }
         }
         holders
     }
 }
 
-/// Translates `ranks` among `nodes` from the holders that they assume to the `actual` ones. The two
-/// holders of each role change places. If the roles disagree, the earlier one wins.
+fn find_holder<'a>(holders: &'a [Holder], role: &str) -> Option<&'a Holder> {
+    holders
+        .iter()
+        .find(|holder| holder.role.eq_ignore_ascii_case(role))
+}
+
+/// Translates the `ranks` of a recorded fault, so that it hits or spares the same roles as in the
+/// recorded run. `assumed` has the holders of that run, and `actual` those of this one.
+///
+/// For each role, the two holders change places. If two roles contradict each other, the earlier
+/// one wins. For example, with three nodes:
+///
+/// ```text
+/// the leader was 0, and is now 2:   0 -> 2   1 -> 1   2 -> 0
+/// ```
 pub(crate) fn recast(
     ranks: &[usize],
-    nodes: usize,
+    node_count: usize,
     assumed: &[Holder],
     actual: &[Holder],
 ) -> Vec<usize> {
-    let (mut places, mut settled): (Vec<usize>, _) = ((0..nodes).collect(), Vec::new());
-    for Holder { role, rank } in assumed {
-        let now = actual
-            .iter()
-            .find(|holder| holder.role.eq_ignore_ascii_case(role));
-        if let Some(place) = now.and_then(|now| places.iter().position(|it| *it == now.rank))
-            && !settled.contains(rank)
-            && !settled.contains(&place)
-        {
-            places.swap(*rank, place);
-            settled.push(*rank);
+    // This permutation has the actual rank for each recorded rank.
+    let mut translation: Vec<usize> = (0..node_count).collect();
+    // An earlier role has fixed the translation of these recorded ranks.
+    let mut fixed = Vec::new();
+
+    for recorded in assumed {
+        let Some(current) = find_holder(actual, &recorded.role) else {
+            continue;
+        };
+        let Some(partner) = translation.iter().position(|rank| *rank == current.rank) else {
+            continue;
+        };
+        if !fixed.contains(&recorded.rank) && !fixed.contains(&partner) {
+            translation.swap(recorded.rank, partner);
+            fixed.push(recorded.rank);
         }
     }
-    ranks.iter().map(|rank| places[*rank]).collect()
+
+    ranks.iter().map(|rank| translation[*rank]).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// Makes the first rank the leader, and the second the spare.
     fn holders(ranks: &[usize]) -> Vec<Holder> {
         ["leader", "spare"]
             .iter()
@@ -182,14 +204,16 @@ mod tests {
 
     #[test]
     fn a_fault_hits_or_spares_the_leader_as_it_did_before() {
-        for (ranks, then, now) in (0..4).flat_map(|then| (0..4).map(move |now| ([0, 1], then, now)))
-        {
-            let hit = recast(&ranks, 4, &holders(&[then]), &holders(&[now]));
-            assert_eq!(
-                (hit.contains(&now), hit[0] != hit[1]),
-                (ranks.contains(&then), true),
-                "{then} {now}"
-            );
+        let ranks = [0, 1];
+        for then in 0..4 {
+            for now in 0..4 {
+                let hit = recast(&ranks, 4, &holders(&[then]), &holders(&[now]));
+                assert_eq!(
+                    (hit.contains(&now), hit[0] != hit[1]),
+                    (ranks.contains(&then), true),
+                    "{then} {now}"
+                );
+            }
         }
     }
 

@@ -1,15 +1,27 @@
 //! Listens to the lines and the syncs of the nodes, and decides which armed fault an event fires.
+//!
+//! A step with a trigger is *armed* at its time in the schedule. It then waits for its event, and
+//! fires once:
+//!
+//! ```text
+//! the schedule reaches `kill it for 1s when Won`   the step is armed
+//! node 2 prints "n2: Won election"                 the step fires, and its source is node 2
+//! node 0 prints "n0: Won election"                 nothing happens
+//! ```
+//!
+//! A sync can also be *held*: it waits until its fault has begun, so that the node cannot act on
+//! the sync first. The thread of the disk must decide that at once, so it has a list of the syncs
+//! that are wanted.
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
 
 use glob::Pattern;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
-use peer_disk::{Moment, SyncHold};
+use peer_disk::{Device, Moment, SyncHold};
 use peer_runtime::control::peer::Peer;
 use tokio::sync::mpsc;
 
@@ -30,18 +42,50 @@ pub(crate) enum Sign<'a> {
 pub(crate) struct Source {
     pub(crate) rank: usize,
     pub(crate) at: Instant,
-    /// Set if the sign is a sync that waits.
+    /// Set if the sign is a sync, which then waits until this is dropped.
     pub(crate) hold: Option<Arc<SyncHold>>,
 }
 
-/// The syncs that the armed steps hold. The threads of the disks read this list.
-pub(crate) type Wanted = Arc<Mutex<Vec<(Moment, Pattern)>>>;
+/// Selects the syncs that fire a step.
+#[derive(Clone)]
+pub(crate) struct SyncFilter {
+    moment: Moment,
+    pattern: Pattern,
+}
 
-/// The steps that wait for their events, oldest first.
+impl SyncFilter {
+    /// Returns `None` unless the step waits for a sync.
+    fn for_step(step: &Step) -> Option<Self> {
+        let Event::Sync(moment, text) = step.event()? else {
+            return None;
+        };
+        Some(Self {
+            moment: *moment,
+            // The pattern is valid, because it was checked with its step.
+            pattern: pattern(text).ok()?,
+        })
+    }
+
+    fn matches(&self, moment: Moment, path: &Path) -> bool {
+        self.moment == moment && damage::matches(&self.pattern, path)
+    }
+}
+
+/// The syncs that the armed steps hold. The threads of the disks read this list.
+pub(crate) type Wanted = Arc<Mutex<Vec<SyncFilter>>>;
+
+/// The steps that wait for their events.
 pub(crate) struct Armed<'a> {
     steps: &'a [Step],
-    waiting: Vec<(usize, Option<(Moment, Pattern)>)>,
+    /// The oldest step is first.
+    waiting: Vec<WaitingStep>,
     pub(crate) wanted: Wanted,
+}
+
+struct WaitingStep {
+    index: usize,
+    /// Set if the event of the step is a sync.
+    sync_filter: Option<SyncFilter>,
 }
 
 impl<'a> Armed<'a> {
@@ -53,14 +97,19 @@ impl<'a> Armed<'a> {
         }
     }
 
-    /// Arms a step in place of the earlier steps with its event. So the faults of a rare event do
-    /// not pile up.
+    /// Arms a step. It replaces the waiting steps that have the same event but another time in the
+    /// schedule, so that the faults of a rare event do not pile up.
     pub(crate) fn arm(&mut self, index: usize) {
         let step = &self.steps[index];
-        self.waiting.retain(|(other, _)| {
-            self.steps[*other].event() != step.event() || self.steps[*other].at == step.at
+        self.waiting.retain(|waiting| {
+            let other = &self.steps[waiting.index];
+            other.event() != step.event() || other.at == step.at
         });
-        self.waiting.push((index, sync_of(step)));
+
+        self.waiting.push(WaitingStep {
+            index,
+            sync_filter: SyncFilter::for_step(step),
+        });
         self.update_wanted();
     }
 
@@ -70,16 +119,16 @@ impl<'a> Armed<'a> {
     }
 
     fn update_wanted(&self) {
-        let holding = self
+        let filters = self
             .waiting
             .iter()
-            .filter(|(index, _)| self.steps[*index].holds_sync());
-        *self.wanted.lock() = holding.filter_map(|(_, sync)| sync.clone()).collect();
+            .filter(|waiting| self.steps[waiting.index].holds_sync())
+            .filter_map(|waiting| waiting.sync_filter.clone())
+            .collect();
+        *self.wanted.lock() = filters;
     }
 
-    /// Removes and returns the step that a sign of the node `source` fires. A step keeps waiting
-    /// while that node's last such event has a fault on the board. A custom fault also waits for
-    /// any other custom fault.
+    /// Removes and returns the oldest step that a sign of the node with the rank `source` fires.
     pub(crate) fn fire(
         &mut self,
         sign: Sign<'_>,
@@ -87,108 +136,127 @@ impl<'a> Armed<'a> {
         board: &Faults,
         can_hit: impl Fn(&Step) -> bool,
     ) -> Option<usize> {
-        let position = self.waiting.iter().position(|(index, sync)| {
-            let step = &self.steps[*index];
-            let matches = match (sign, step.event(), sync) {
-                (Sign::Line(line), Some(Event::Line(text)), _) => line.contains(text),
-                (Sign::Sync(moment, path), _, Some(sync)) => is_match(sync, moment, path),
-                _ => false,
-            };
-            matches
-                && can_hit(step)
-                && !board.0.iter().any(|(other, entry)| {
-                    entry.source == Some(source) && self.steps[*other].event() == step.event()
-                        || entry.is_custom && matches!(step.action, Action::Custom(_))
-                })
-        });
-        let (index, _) = self.waiting.remove(position?);
+        let position = self.waiting.iter().position(|waiting| {
+            let step = &self.steps[waiting.index];
+            self.waits_for(waiting, sign) && can_hit(step) && !self.is_blocked(step, source, board)
+        })?;
+
+        let fired = self.waiting.remove(position);
         self.update_wanted();
-        Some(index)
+        Some(fired.index)
+    }
+
+    fn waits_for(&self, waiting: &WaitingStep, sign: Sign<'_>) -> bool {
+        match sign {
+            Sign::Line(line) => match self.steps[waiting.index].event() {
+                Some(Event::Line(text)) => line.contains(text),
+                _ => false,
+            },
+            Sign::Sync(moment, path) => waiting
+                .sync_filter
+                .as_ref()
+                .is_some_and(|filter| filter.matches(moment, path)),
+        }
+    }
+
+    /// Whether a fault on the board keeps `step` from firing. That is a fault that the same event
+    /// of the same node has triggered. A custom fault also waits for any other custom fault.
+    fn is_blocked(&self, step: &Step, source: usize, board: &Faults) -> bool {
+        let is_custom = matches!(step.action, Action::Custom(_));
+        board.0.iter().any(|(other, entry)| {
+            let has_same_cause =
+                entry.source == Some(source) && self.steps[*other].event() == step.event();
+            has_same_cause || (is_custom && entry.is_custom)
+        })
     }
 }
 
-/// Parses the pattern of a sync.
+/// Parses the pattern of a sync. Unlike a pattern for damage, it can be `.`, the node's directory.
 pub(crate) fn pattern(text: &str) -> Result<Pattern, BadFault> {
     if text == "." {
         Pattern::new(text).map_err(|error| BadFault::Pattern(error.msg))
     } else {
-        damage::pattern(text)
+        damage::parse_pattern(text)
     }
 }
 
-fn sync_of(step: &Step) -> Option<(Moment, Pattern)> {
-    let Event::Sync(moment, text) = step.event()? else {
-        return None;
-    };
-    // The pattern was checked with its step.
-    Some((*moment, pattern(text).ok()?))
+/// A sync, as the thread of a disk reports it.
+struct ObservedSync {
+    path: PathBuf,
+    moment: Moment,
+    source: Source,
 }
 
-fn is_match((wanted, pattern): &(Moment, Pattern), moment: Moment, path: &Path) -> bool {
-    *wanted == moment && damage::matches(pattern, path)
-}
-
-/// Calls `heard` with each line of the nodes, and with each sync if `wanted` is set.
+/// Calls `on_sign` with each line of the nodes, and with each sync if `wanted` is set.
 pub(crate) async fn listen(
     nodes: &[Peer],
     wanted: Option<Wanted>,
-    heard: impl Fn(Sign<'_>, Source),
+    on_sign: impl Fn(Sign<'_>, Source),
 ) -> Infallible {
-    let (sender, mut syncs) = mpsc::unbounded_channel::<(PathBuf, Moment, Source)>();
-    let mut listeners: Vec<Pin<Box<_>>> = Vec::new();
+    let (sender, mut syncs) = mpsc::unbounded_channel();
+    let mut line_listeners = Vec::new();
     for (rank, node) in nodes.iter().enumerate() {
-        if let Some(wanted) = wanted.clone()
+        if let Some(wanted) = &wanted
             && let Ok(device) = disk::device(node, "when_synced")
         {
-            let sender = sender.clone();
-            device.follow_syncs(Box::new(move |path, moment, hold| {
-                let hold = wanted
-                    .lock()
-                    .iter()
-                    .any(|sync| is_match(sync, moment, path))
-                    .then(|| Arc::clone(hold));
-                sender
-                    .send((
-                        path.to_owned(),
-                        moment,
-                        Source {
-                            rank,
-                            at: Instant::now(),
-                            hold,
-                        },
-                    ))
-                    .is_ok()
-            }));
+            follow_syncs(&device, rank, Arc::clone(wanted), sender.clone());
         }
-        let heard = &heard;
-        listeners.push(Box::pin(node.handle.follow_lines(
-            move |line, at| match line.text() {
-                text if text.contains('\x1b') => heard(
-                    Sign::Line(&line.plain_text()),
-                    Source {
-                        rank,
-                        at,
-                        hold: None,
-                    },
-                ),
-                text => heard(
-                    Sign::Line(text),
-                    Source {
-                        rank,
-                        at,
-                        hold: None,
-                    },
-                ),
-            },
-        )));
+        line_listeners.push(Box::pin(follow_lines(node, rank, &on_sign)));
     }
+
     loop {
-        tokio::select! {
+        let sync = tokio::select! {
             biased;
-            Some(never) = io_thread::next_completed(&mut listeners) => return never,
-            Some((path, moment, source)) = syncs.recv() => heard(Sign::Sync(moment, &path), source),
-        }
+            Some(never) = io_thread::next_completed(&mut line_listeners) => return never,
+            Some(sync) = syncs.recv() => sync,
+        };
+        on_sign(Sign::Sync(sync.moment, &sync.path), sync.source);
     }
+}
+
+/// Makes a disk send each of its syncs, for as long as the receiver exists. A sync that is `wanted`
+/// comes with its hold.
+fn follow_syncs(
+    device: &Device,
+    rank: usize,
+    wanted: Wanted,
+    sender: mpsc::UnboundedSender<ObservedSync>,
+) {
+    device.follow_syncs(Box::new(move |path, moment, hold| {
+        let is_wanted = wanted
+            .lock()
+            .iter()
+            .any(|filter| filter.matches(moment, path));
+        let sync = ObservedSync {
+            path: path.to_owned(),
+            moment,
+            source: Source {
+                rank,
+                at: Instant::now(),
+                hold: is_wanted.then(|| Arc::clone(hold)),
+            },
+        };
+        sender.send(sync).is_ok()
+    }));
+}
+
+async fn follow_lines(node: &Peer, rank: usize, on_sign: &impl Fn(Sign<'_>, Source)) -> Infallible {
+    let lines = node.handle.follow_lines(|line, at| {
+        let source = Source {
+            rank,
+            at,
+            hold: None,
+        };
+
+        // A trigger matches the text without colours. Only a line that has any is copied for that.
+        let has_escape_sequence = line.text().contains('\x1b');
+        if has_escape_sequence {
+            on_sign(Sign::Line(&line.plain_text()), source);
+        } else {
+            on_sign(Sign::Line(line.text()), source);
+        }
+    });
+    lines.await
 }
 
 #[cfg(test)]
@@ -205,7 +273,9 @@ mod tests {
 
     fn armed(steps: &[Step]) -> Armed<'_> {
         let mut armed = Armed::new(steps);
-        (0..steps.len()).for_each(|index| armed.arm(index));
+        for index in 0..steps.len() {
+            armed.arm(index);
+        }
         armed
     }
 
@@ -214,7 +284,8 @@ mod tests {
         let steps = steps(
             "kill it for 1s when Won\npause it for 1s when Won\nkill it for 1s when synced wal/*",
         );
-        let (mut armed, won) = (armed(&steps), Sign::Line("n1: Won election"));
+        let mut armed = armed(&steps);
+        let won = Sign::Line("n1: Won election");
         let synced = |path: &'static str| Sign::Sync(Moment::After, path.as_ref());
         let syncing = Sign::Sync(Moment::Before, "wal/1".as_ref());
         assert_eq!(armed.wanted.lock().len(), 1);
@@ -249,7 +320,8 @@ mod tests {
     fn a_step_waits_for_the_same_node_and_for_another_custom_fault() {
         let steps =
             steps("custom x it for 1s when a\npause it for 1s when a\ncustom x it for 1s when b");
-        let (mut armed, board) = (armed(&steps), Board::default());
+        let mut armed = armed(&steps);
+        let board = Board::default();
         let mut fire = |line, source| {
             board.read(|faults| armed.fire(Sign::Line(line), source, faults, |_| true))
         };

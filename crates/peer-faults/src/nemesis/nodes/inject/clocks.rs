@@ -1,7 +1,8 @@
-//! Injects the faults of clocks. A clock outlives the node's process, so these faults need no turn
-//! on the node.
+//! Injects the faults of clocks. A clock outlives the node's process, so these faults need not lock
+//! the node.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use peer_node::diag::error::Error;
 use peer_report::facts::clock_fault::ClockFault;
@@ -10,14 +11,13 @@ use peer_runtime::control::peer::Peer;
 use peer_runtime::faults::clock::ClockSkip;
 use peer_runtime::verdicts::pending_warning::PendingWarning;
 
-use super::Injector;
-use crate::clock::{self, ActiveFault, NodeClock};
-use crate::nemesis::nodes::member::NotHealed;
+use super::{Impact, Injector};
+use crate::clock::{self, ActiveFault, FinishedSkip, NodeClock};
 
 const OPERATION: &str = "a clock fault";
 
 impl Injector<'_> {
-    pub(super) async fn run_clock(
+    pub(super) async fn run_clock_fault(
         &self,
         index: usize,
         fault: ClockFault,
@@ -25,64 +25,89 @@ impl Injector<'_> {
         remark: &str,
         took_effect: impl FnOnce(),
     ) -> Result<(), Error> {
-        if let ClockFault::Skip(time) = fault {
-            let skip = ClockSkip {
-                duration: time,
-                is_stepped: false,
-                patience: None,
-            };
-            let skipping =
-                async { clock::skip_as_fault(Clocks::of(hit).devices(skip)?, time).await };
-            let finished = skipping
+        // Time that has passed cannot be taken back, so a skip is not healed.
+        if let ClockFault::Skip(duration) = fault {
+            let skip = skip_clocks(hit, duration)
                 .await
-                .map_err(|error| self.not_begun(index, error))?;
-            finished.band.set_detail(remark);
-            self.last(index, Some(|| {})).await;
-            self.judge_clocks(index, &[&finished.unnoticed], took_effect);
+                .map_err(|error| self.injection_error(index, error))?;
+            skip.band.set_detail(remark);
+            self.wait_until_due(index, Impact::Effective).await;
+            self.judge_effect(index, &[&skip.unnoticed], took_effect);
             return Ok(());
         }
-        let mut active: Vec<Arc<ActiveFault>> = Vec::new();
-        let begun = hit.iter().try_for_each(|node| {
-            on_clock(node, |clock| clock.begin(OPERATION, fault)).map(|it| active.push(it))
-        });
-        active
-            .iter()
-            .for_each(|fault| fault.band.set_detail(remark));
-        if begun.is_ok() {
-            self.last(index, Some(|| {})).await;
+
+        // After an error, `active` still has the faults of the earlier nodes, which must be healed.
+        let mut active = Vec::new();
+        let injected = begin_on_each(hit, fault, &mut active);
+        for fault in &active {
+            fault.band.set_detail(remark);
         }
+        if injected.is_ok() {
+            self.wait_until_due(index, Impact::Effective).await;
+        }
+
         let mut healed = Ok(());
         for (node, fault) in hit.iter().zip(&active) {
-            healed = healed.and(on_clock(node, |clock| clock.end(Some(fault))));
+            let ended = with_clock(node, |clock| clock.end(Some(fault)));
+            healed = healed.and(ended);
         }
-        self.judge_clocks(
-            index,
-            &Vec::from_iter(active.iter().map(|fault| &fault.unread)),
-            took_effect,
-        );
-        begun.map_err(|error| self.not_begun(index, error))?;
-        healed.map_err(|error| {
-            self.not_healed(NotHealed {
-                steps: vec![index],
-                error,
-            })
-        })
+        let unread: Vec<_> = active.iter().map(|fault| &fault.unread).collect();
+        self.judge_effect(index, &unread, took_effect);
+
+        injected.map_err(|error| self.injection_error(index, error))?;
+        healed.map_err(|error| self.healing_error(&[index], error))
     }
 
-    fn judge_clocks(&self, index: usize, unread: &[&PendingWarning], took_effect: impl FnOnce()) {
-        let is_read = unread
+    /// Decides whether a fault has had an effect, which it has if any of its nodes has read its
+    /// clock. `unread` has the warnings that a clock was not read.
+    fn judge_effect(&self, index: usize, unread: &[&PendingWarning], took_effect: impl FnOnce()) {
+        let was_read = unread
             .iter()
-            .any(|caveat| caveat.active_message().is_none());
-        if is_read || self.is_excused(index) {
-            unread.iter().for_each(|caveat| caveat.withdraw());
+            .any(|warning| warning.active_message().is_none());
+        let may_be_idle = self.may_be_idle(index);
+
+        if was_read || may_be_idle {
+            for warning in unread {
+                warning.withdraw();
+            }
         }
-        // A fault with a warning of its own needs no second one.
-        if is_read || !self.is_excused(index) {
+
+        // A fault whose own warnings stay needs no second one, so it counts as effective.
+        if was_read || !may_be_idle {
             took_effect();
         }
     }
 }
 
-fn on_clock<T>(node: &Peer, act: impl FnOnce(&NodeClock) -> Result<T, Error>) -> Result<T, Error> {
-    act(NodeClock::of(&**node.clock().device(OPERATION)?)).map_err(|error| error.on(node.node()))
+async fn skip_clocks(nodes: &[Peer], duration: Duration) -> Result<FinishedSkip, Error> {
+    let skip = ClockSkip {
+        duration,
+        is_stepped: false,
+        patience: None,
+    };
+    let clocks = Clocks::of(nodes).devices(skip)?;
+    clock::skip_as_fault(clocks, duration).await
+}
+
+/// Begins `fault` on one node after the other, and adds each to `active`. Stops at the first error.
+fn begin_on_each(
+    nodes: &[Peer],
+    fault: ClockFault,
+    active: &mut Vec<Arc<ActiveFault>>,
+) -> Result<(), Error> {
+    for node in nodes {
+        let begun = with_clock(node, |clock| clock.begin(OPERATION, fault))?;
+        active.push(begun);
+    }
+    Ok(())
+}
+
+/// Calls `action` with the clock of `node`, and adds the node to its error.
+fn with_clock<T>(
+    node: &Peer,
+    action: impl FnOnce(&NodeClock) -> Result<T, Error>,
+) -> Result<T, Error> {
+    let clock = node.clock();
+    let device = clock.device(OPERATION)?;
+    action(NodeClock::of(&**device)).map_err(|error| error.on(node.node()))
 }
