@@ -1,4 +1,5 @@
-//! What a disk tells its owner, who turns it into the caveats and the timeline of a report.
+//! The events that a disk sends to its owner, who turns them into the warnings and the timeline of a
+//! report.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,10 +9,12 @@ use peer_report::facts::disk::sync_fault::SyncFault;
 /// Receives the events of one disk, on the thread of that disk.
 pub type Observer = Box<dyn FnMut(Event) + Send>;
 
-/// Receives the relative path of each sync at both its moments, on the thread of the disk, for as
-/// long as it returns true. A clone of the hold makes the sync wait there.
+/// A callback that follows the syncs of a disk. The thread of the disk calls it at both [`Moment`]s
+/// of each sync, with the relative path of the synced file, until it returns false. To make the
+/// sync wait at that moment, the callback keeps a clone of the [`SyncHold`].
 pub type SyncFollower = Box<dyn FnMut(&Path, Moment, &Arc<SyncHold>) -> bool + Send>;
 
+/// A point in the course of a sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Moment {
     /// The sync has begun, and has saved nothing yet.
@@ -25,20 +28,23 @@ pub enum Moment {
     missing_debug_implementations,
     reason = "only the other crates of `peer` use it"
 )]
-pub struct SyncHold(pub(crate) Wake);
+pub struct SyncHold {
+    pub(crate) wake_disk: WakeDisk,
+}
 
-/// Wakes the thread of the disk.
-pub(crate) type Wake = Arc<dyn Fn() + Send + Sync>;
+/// Wakes the thread of the disk, so that it notices the end of a hold.
+pub(crate) type WakeDisk = Arc<dyn Fn() + Send + Sync>;
 
 impl Drop for SyncHold {
     fn drop(&mut self) {
-        (self.0)();
+        (self.wake_disk)();
     }
 }
 
+/// Something that has happened to a disk.
 #[derive(Debug)]
 pub enum Event {
-    /// This fault now applies to syncs, in place of any earlier one.
+    /// This fault now applies to syncs, in place of any earlier one. `None` ends the fault.
     SyncFault(Option<SyncFault>),
     /// The fault has affected a sync.
     MetSync,
@@ -48,13 +54,18 @@ pub enum Event {
     RefusedWrite,
     /// Power losses are torn from now on.
     Tearing,
-    /// `has_torn` is whether a torn power loss had an unsynced change to keep or lose.
+    /// The disk has lost power.
     PowerOff {
+        /// What the power loss has undone, in one line.
         summary: String,
+        /// Whether a seed has chosen which unsynced changes survive.
         is_torn: bool,
+        /// Whether a torn power loss had an unsynced change to keep or lose.
         has_torn: bool,
+        /// Whether the directory had a regular file, before or after the power loss.
         had_files: bool,
     },
+    /// A new process of the peer is about to start.
     PowerOn,
     /// The peer has synced this file outside its directory, so the file cannot lose data.
     SyncedOutside(PathBuf),

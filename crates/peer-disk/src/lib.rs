@@ -5,6 +5,8 @@
 //! `crash` has the states that a power loss can leave, as plain data. Disks need Linux with glibc;
 //! elsewhere a `Device` cannot be created. Use this crate only through `peer`: its own interface
 //! changes without notice.
+//!
+//! To learn how the disk works, begin with the module `simulated`.
 #![allow(
     missing_docs,
     missing_debug_implementations,

@@ -9,19 +9,22 @@ mod cache;
 mod caller;
 mod calls;
 mod creation;
+mod effects;
 mod files;
 mod inode;
 mod mapping;
 mod tripwire;
 mod watcher;
 
-pub(crate) use cache::{PageCache, cache_purges};
+pub(crate) use cache::{PageCache, count_cache_purges};
 pub(crate) use calls::{
-    Effect, effects, is_plain_sync, is_plain_write, rules, sync_name, synced_length,
+    FileLength, base_rules, is_plain_sync, is_plain_write, sync_name, synced_file_length,
+    write_rules,
 };
-pub(crate) use creation::{Created, Creation};
-pub(crate) use files::{is_mount_point, next_data, timestamp_barrier};
-pub(crate) use inode::{Birth, Inode, InodeId};
+pub(crate) use creation::{Creation, CreationOutcome};
+pub(crate) use effects::{Effect, decode_effects};
+pub(crate) use files::{is_mount_point, next_data_range, timestamp_barrier};
+pub(crate) use inode::{BirthId, EntryKey, Inode, InodeId};
 pub(crate) use mapping::Mapping;
 pub(crate) use tripwire::Tripwire;
 pub(crate) use watcher::NameWatcher;

@@ -1,5 +1,14 @@
 //! The simulated disk. The peer works in a real directory. Each sync copies the synced data into an
-//! in-memory *image*, and a power loss restores the directory from that image.
+//! in-memory *image*, and a power loss restores the directory from that image. What the image holds
+//! is called *durable*.
+//!
+//! ```text
+//! the peer                 real directory     image
+//! writes "one" to log      log = "one"        (empty)
+//! fsync(log)               log = "one"        log = "one"
+//! appends "two"            log = "onetwo"     log = "one"
+//! loses power              log = "one"        (empty, until the next start adopts the directory)
+//! ```
 //!
 //! FUSE is not an option, because users often may not open its device. Instead, a seccomp filter
 //! reports each sync to a thread of the origin. Writes and renames are not reported, because a
@@ -10,6 +19,16 @@
 //! would hide the directory from the test, from `Ready::File` and from bundles. Failing the writes
 //! needs no namespace, but the filter must then report every write. A filter cannot be added to a
 //! running process from outside, so the test requests this in advance with the option `fillable`.
+//!
+//! | modules | subject |
+//! |---|---|
+//! | `device` | the handle, which passes system calls and requests to the controller |
+//! | `controller`, `queue`, `faults`, `followers` | when a system call is answered, and how |
+//! | `image`, `journal`, `outside` | what a sync makes durable |
+//! | `names`, `finder`, `index`, `live_tree` | the durable names, and the search for the real ones |
+//! | `contents`, `mirror` | the durable bytes, and the reading of the real ones |
+//! | `capture`, `recorder` | snapshots, for torn power losses and explorations |
+//! | `restore` | the power loss |
 
 mod capture;
 mod contents;
@@ -21,7 +40,7 @@ mod followers;
 mod image;
 mod index;
 mod journal;
-mod live;
+mod live_tree;
 mod mirror;
 mod names;
 mod outside;

@@ -1,4 +1,10 @@
-//! Says which unsynced changes a crash state has kept and lost.
+//! Describes which unsynced changes a crash state has kept and lost, for a report:
+//!
+//! ```text
+//! "db" lost page 5; kept pages 0-4, 6-7; lost its truncation from 40000 to 30000 bytes
+//! "new" lost pages 2-4; kept pages 0-1; kept its growth from 1 to 20000 bytes
+//! lost the rename of "new" to "log"
+//! ```
 
 use std::collections::HashSet;
 use std::fmt;
@@ -6,24 +12,36 @@ use std::path::PathBuf;
 
 use peer_report::facts::disk::words::{RANGE_SYNC, pages};
 
-use super::snapshot::{Loss, Reshaping, Snapshot, Versions};
+use super::snapshot::{Loss, Snapshot};
+use super::versions::{Reshaping, Versions};
 
 /// The maximum number of files, and of name changes, that the text lists.
-const LISTED: usize = 20;
+const MAX_LISTED: usize = 20;
 
-type NameChange = (Option<PathBuf>, Option<PathBuf>);
-
-/// `Display` writes an indented line for each change, and begins each line with a line break.
+/// The description of one crash state. `Display` writes an indented line for each change, and
+/// begins each line with a line break.
 #[derive(Clone, Debug)]
 pub struct Account {
-    /// The old and the new path of each unsynced name change. They are equal if a new file has
-    /// replaced another.
-    names: Vec<NameChange>,
+    /// The unsynced name changes, which a power loss keeps or loses together.
+    name_changes: Vec<NameChange>,
     loses_names: bool,
     /// The files with a loss come first.
     files: Vec<FileAccount>,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum NameChange {
+    Creation(PathBuf),
+    Removal(PathBuf),
+    Rename {
+        old: PathBuf,
+        new: PathBuf,
+    },
+    /// A new file has taken the path of a removed file.
+    Replacement(PathBuf),
+}
+
+/// What a crash state has kept and lost of the content of one file.
 #[derive(Clone, Debug)]
 struct FileAccount {
     path: PathBuf,
@@ -32,11 +50,14 @@ struct FileAccount {
     is_removed: bool,
     reshaping: Option<Reshaping>,
     loses_reshaping: bool,
-    kept: Vec<u64>,
-    lost: Vec<u64>,
-    dropped: Vec<u64>,
+    kept_pages: Vec<u64>,
+    /// Includes the pages whose changes lie beyond the end of the file.
+    lost_pages: Vec<u64>,
+    /// The pages that a failed sync has dropped.
+    dropped_pages: Vec<u64>,
     synced_length: u64,
     written_length: u64,
+    /// The length in the crash state.
     length: u64,
     has_range_sync: bool,
 }
@@ -44,12 +65,13 @@ struct FileAccount {
 impl Account {
     pub fn new(snapshot: &Snapshot, losses: &[Loss]) -> Self {
         let mut files: Vec<_> = (0..snapshot.files.len())
-            .filter_map(|at| FileAccount::new(snapshot, at, losses))
+            .filter_map(|file| FileAccount::new(snapshot, file, losses))
             .collect();
         files.sort_by_key(|file| !file.has_loss());
-        let names = join_replacements(snapshot.files.iter().flat_map(name_changes).collect());
+
+        let name_changes = snapshot.files.iter().flat_map(name_changes).collect();
         Self {
-            names,
+            name_changes: join_replacements(name_changes),
             loses_names: losses.contains(&Loss::Names),
             files,
         }
@@ -57,168 +79,190 @@ impl Account {
 
     /// Whether everything was synced.
     pub fn is_empty(&self) -> bool {
-        self.names.is_empty() && self.files.is_empty()
+        self.name_changes.is_empty() && self.files.is_empty()
     }
 }
 
-fn name_changes(
-    Versions {
-        synced, written, ..
-    }: &Versions,
-) -> impl Iterator<Item = NameChange> {
-    let mut old = synced
-        .paths
-        .iter()
-        .filter(|path| written.paths.binary_search(path).is_err())
-        .cloned();
-    let mut new = written
-        .paths
-        .iter()
-        .filter(|path| synced.paths.binary_search(path).is_err())
-        .cloned();
-    std::iter::repeat_with(move || (old.next(), new.next()))
-        .take_while(|change| *change != (None, None))
+/// Returns the unsynced name changes of one file. A path that the file has lost and a path that it
+/// has gained together count as a rename.
+fn name_changes(file: &Versions) -> Vec<NameChange> {
+    let mut old_paths = paths_missing_from(&file.written.paths, &file.synced.paths);
+    let mut new_paths = paths_missing_from(&file.synced.paths, &file.written.paths);
+
+    let mut changes = Vec::new();
+    loop {
+        let change = match (old_paths.next(), new_paths.next()) {
+            (Some(old), Some(new)) => NameChange::Rename { old, new },
+            (Some(old), None) => NameChange::Removal(old),
+            (None, Some(new)) => NameChange::Creation(new),
+            (None, None) => return changes,
+        };
+        changes.push(change);
+    }
 }
 
-/// Turns the removal and the creation of the same path into one change.
-fn join_replacements(mut changes: Vec<NameChange>) -> Vec<NameChange> {
-    let all: HashSet<_> = changes.iter().cloned().collect();
-    changes.retain(|(old, new)| new.is_some() || !all.contains(&(None, old.clone())));
-    for (old, new) in changes
-        .iter_mut()
-        .filter(|(old, new)| old.is_none() && all.contains(&(new.clone(), None)))
-    {
-        old.clone_from(new);
-    }
+/// Returns those of the `paths` that the list `sorted` lacks.
+fn paths_missing_from(sorted: &[PathBuf], paths: &[PathBuf]) -> impl Iterator<Item = PathBuf> {
+    paths
+        .iter()
+        .filter(|path| sorted.binary_search(path).is_err())
+        .cloned()
+}
+
+/// Turns the removal and the creation of the same path into one replacement, which takes the place
+/// of the creation.
+fn join_replacements(changes: Vec<NameChange>) -> Vec<NameChange> {
+    let all: HashSet<NameChange> = changes.iter().cloned().collect();
+    let is_created = |path: &PathBuf| all.contains(&NameChange::Creation(path.clone()));
+    let is_removed = |path: &PathBuf| all.contains(&NameChange::Removal(path.clone()));
+
     changes
+        .into_iter()
+        .filter_map(|change| match change {
+            NameChange::Removal(path) if is_created(&path) => None,
+            NameChange::Creation(path) if is_removed(&path) => Some(NameChange::Replacement(path)),
+            other => Some(other),
+        })
+        .collect()
 }
 
 impl FileAccount {
     /// Returns `None` if the content was synced, or if the file does not exist after the losses.
     fn new(snapshot: &Snapshot, file: usize, losses: &[Loss]) -> Option<Self> {
-        let versions = Some(&snapshot.files[file])
-            .filter(|it| it.has_unsynced_content() || !it.dropped_pages.is_empty())?;
-        let (kept, lost) = versions.unsynced_pages.iter().partition(|&&page| {
-            losses.binary_search(&Loss::Page { file, page }).is_err()
+        let versions = &snapshot.files[file];
+        if !versions.has_unsynced_content() && versions.dropped_pages.is_empty() {
+            return None;
+        }
+        let path = snapshot.paths_after(file, losses).first()?;
+
+        let is_kept = |page| {
+            !Loss::Page { file, page }.is_in(losses)
                 && snapshot.is_change_visible(file, page, losses)
-        });
+        };
+        let unsynced_pages = versions.unsynced_pages.iter();
+        let (kept_pages, lost_pages) = unsynced_pages.partition(|&&page| is_kept(page));
+
         Some(Self {
-            path: versions.paths(losses).first()?.clone(),
+            path: path.clone(),
             is_removed: versions.written.paths.is_empty(),
-            reshaping: versions.reshaped.as_ref().map(|(reshaping, _)| *reshaping),
-            loses_reshaping: losses.binary_search(&Loss::Reshaping { file }).is_ok(),
-            kept,
-            lost,
-            dropped: versions.dropped_pages.clone(),
+            reshaping: versions.reshaping.as_ref().map(|reshaping| reshaping.kind),
+            loses_reshaping: Loss::Reshaping { file }.is_in(losses),
+            kept_pages,
+            lost_pages,
+            dropped_pages: versions.dropped_pages.clone(),
             synced_length: versions.synced.content.length(),
             written_length: versions.written.content.length(),
-            length: snapshot.length(file, losses),
+            length: snapshot.length_after(file, losses),
             has_range_sync: versions.has_range_sync,
         })
     }
 
     fn has_loss(&self) -> bool {
         self.loses_reshaping
-            || !self.lost.is_empty()
-            || !self.dropped.is_empty()
+            || !self.lost_pages.is_empty()
+            || !self.dropped_pages.is_empty()
             || self.length != self.written_length
+    }
+
+    /// Returns the clauses that follow the name of the file.
+    fn clauses(&self) -> Vec<String> {
+        let mut clauses = Vec::new();
+
+        if let Some(reshaping) = self.reshaping {
+            if self.loses_reshaping {
+                // The file has its synced content, so there is nothing more to say.
+                let clause = match reshaping {
+                    Reshaping::Emptying => "lost its truncation to 0 bytes, and all later writes",
+                    Reshaping::Shift => "lost the shift of its data, and all unsynced writes",
+                };
+                return vec![clause.to_owned()];
+            }
+            let clause = match reshaping {
+                Reshaping::Emptying => "kept its truncation to 0 bytes",
+                Reshaping::Shift => "kept the shift of its data, and all unsynced writes",
+            };
+            clauses.push(clause.to_owned());
+        }
+
+        if !self.dropped_pages.is_empty() {
+            let dropped = pages(&self.dropped_pages);
+            clauses.push(format!("lost {dropped} in a failed sync"));
+        }
+        if !self.lost_pages.is_empty() {
+            clauses.push(format!("lost {}", pages(&self.lost_pages)));
+        }
+        if !self.kept_pages.is_empty() {
+            clauses.push(format!("kept {}", pages(&self.kept_pages)));
+        }
+        if let Some(clause) = self.length_clause() {
+            clauses.push(clause);
+        }
+        if self.has_range_sync && self.has_loss() {
+            clauses.push(RANGE_SYNC.to_owned());
+        }
+        clauses
+    }
+
+    /// Says what became of the file's unsynced length. Returns `None` if the length was synced.
+    fn length_clause(&self) -> Option<String> {
+        let old = self.synced_length;
+        let new = self.written_length;
+        let length = self.length;
+        if length == old && length == new {
+            return None;
+        }
+
+        let direction = if new < old { "truncation" } else { "growth" };
+        let change = format!("its {direction} from {old} to {new} bytes");
+        let clause = if length == old {
+            format!("lost {change}")
+        } else if length == new {
+            format!("kept {change}")
+        } else {
+            format!("ends at byte {length}, in the middle of {change}")
+        };
+        Some(clause)
     }
 }
 
 impl fmt::Display for Account {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.files
-            .iter()
-            .take(LISTED)
-            .try_for_each(|file| write!(f, "\n  {file}"))?;
-        if self.files.len() > LISTED {
-            write!(
-                f,
-                "\n  and {} more files with unsynced changes",
-                self.files.len() - LISTED
-            )?;
+        for file in self.files.iter().take(MAX_LISTED) {
+            write!(f, "\n  {file}")?;
         }
-        let fate = if self.loses_names { "lost" } else { "kept" };
-        for change in self.names.iter().take(LISTED) {
-            match change {
-                (Some(old), Some(new)) if old == new => {
-                    write!(f, "\n  {fate} the replacement of {old:?} by a new file")?
-                }
-                (Some(old), Some(new)) => write!(f, "\n  {fate} the rename of {old:?} to {new:?}")?,
-                (Some(old), None) => write!(f, "\n  {fate} the removal of {old:?}")?,
-                (None, Some(new)) => write!(f, "\n  {fate} the creation of {new:?}")?,
-                (None, None) => {}
-            }
+        if self.files.len() > MAX_LISTED {
+            let unlisted = self.files.len() - MAX_LISTED;
+            write!(f, "\n  and {unlisted} more files with unsynced changes")?;
         }
-        if self.names.len() > LISTED {
-            write!(
-                f,
-                "\n  {fate} {} more changes of names",
-                self.names.len() - LISTED
-            )?;
+
+        let verb = if self.loses_names { "lost" } else { "kept" };
+        for change in self.name_changes.iter().take(MAX_LISTED) {
+            write!(f, "\n  {verb} {change}")?;
+        }
+        if self.name_changes.len() > MAX_LISTED {
+            let unlisted = self.name_changes.len() - MAX_LISTED;
+            write!(f, "\n  {verb} {unlisted} more changes of names")?;
         }
         Ok(())
     }
 }
 
+impl fmt::Display for NameChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Creation(path) => write!(f, "the creation of {path:?}"),
+            Self::Removal(path) => write!(f, "the removal of {path:?}"),
+            Self::Rename { old, new } => write!(f, "the rename of {old:?} to {new:?}"),
+            Self::Replacement(path) => write!(f, "the replacement of {path:?} by a new file"),
+        }
+    }
+}
+
 impl fmt::Display for FileAccount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            path,
-            kept,
-            lost,
-            dropped,
-            synced_length: old,
-            written_length: new,
-            length,
-            ..
-        } = self;
-        let file = if self.is_removed {
-            format!("the old {path:?}")
-        } else {
-            format!("{path:?}")
-        };
-        let kept_reshaping = match (self.reshaping, self.loses_reshaping) {
-            (None, _) => None,
-            (Some(Reshaping::Emptying), false) => Some("kept its truncation to 0 bytes"),
-            (Some(Reshaping::Shift), false) => {
-                Some("kept the shift of its data, and all unsynced writes")
-            }
-            (Some(Reshaping::Emptying), true) => {
-                return write!(
-                    f,
-                    "{file} lost its truncation to 0 bytes, and all later writes"
-                );
-            }
-            (Some(Reshaping::Shift), true) => {
-                return write!(
-                    f,
-                    "{file} lost the shift of its data, and all unsynced writes"
-                );
-            }
-        };
-        let change = format!(
-            "its {} from {old} to {new} bytes",
-            if new < old { "truncation" } else { "growth" }
-        );
-        let resize = match (length == old, length == new) {
-            (true, true) => None,
-            (true, false) => Some(format!("lost {change}")),
-            (false, true) => Some(format!("kept {change}")),
-            (false, false) => Some(format!("ends at byte {length}, in the middle of {change}")),
-        };
-        let parts = [
-            kept_reshaping.map(str::to_owned),
-            (!dropped.is_empty()).then(|| format!("lost {} in a failed sync", pages(dropped))),
-            (!lost.is_empty()).then(|| format!("lost {}", pages(lost))),
-            (!kept.is_empty()).then(|| format!("kept {}", pages(kept))),
-            resize,
-            (self.has_range_sync && self.has_loss()).then(|| RANGE_SYNC.to_owned()),
-        ];
-        write!(
-            f,
-            "{file} {}",
-            Vec::from_iter(parts.into_iter().flatten()).join("; ")
-        )
+        if self.is_removed {
+            f.write_str("the old ")?;
+        }
+        write!(f, "{:?} {}", self.path, self.clauses().join("; "))
     }
 }

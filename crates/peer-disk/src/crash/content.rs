@@ -1,5 +1,9 @@
 //! An in-memory copy of a file's content. Pages of zeros use no memory, and a clone shares its
 //! pages with the original.
+//!
+//! The pages are grouped into *chunks*. The table of chunks, each chunk and each page are
+//! reference-counted, and are copied only when a clone changes them. So a write to one page of a
+//! clone copies the table and one chunk of pointers, and all other pages stay shared.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -8,22 +12,28 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// The size of a page, which a power loss keeps or loses as a whole.
+/// The size of a page in bytes. A power loss keeps or loses a page as a whole.
 pub const PAGE: u64 = 4096;
+/// [`PAGE`] as a `usize`, for the lengths of buffers.
 pub const PAGE_BYTES: usize = PAGE as usize;
-static ZEROS: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
+
+static ZERO_PAGE: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
+
 /// The maximum number of pages in a chunk. Clones and comparisons handle an unchanged chunk in one
 /// step.
-const CHUNK: u64 = 256;
+const PAGES_PER_CHUNK: u64 = 256;
 
+/// Successive pages of a file. `None` is a page of zeros, and so is each page after the last item.
 type Chunk = Vec<Option<Arc<[u8]>>>;
 
-/// All bytes beyond the length are zero.
+/// The bytes and the modification time of a file. All bytes beyond the length are zero.
 #[derive(Clone, Default)]
 pub struct Content {
     length: u64,
+    /// The key is the number of a chunk's first page, divided by `PAGES_PER_CHUNK`.
     chunks: Arc<BTreeMap<u64, Arc<Chunk>>>,
-    stored_pages: u64,
+    /// The number of pages that are not all zeros.
+    stored_page_count: u64,
     pub(crate) modified: Option<SystemTime>,
 }
 
@@ -33,107 +43,135 @@ impl Content {
     }
 
     /// Returns the memory that the pages use, in bytes.
-    pub(crate) fn size(&self) -> u64 {
-        self.stored_pages * PAGE
+    pub(crate) fn memory_size(&self) -> u64 {
+        self.stored_page_count * PAGE
     }
 
     /// Returns a whole page, padded with zeros.
-    pub(crate) fn page(&self, number: u64) -> &[u8] {
-        let chunk = self.chunks.get(&(number / CHUNK));
-        chunk
-            .and_then(|chunk| chunk.get((number % CHUNK) as usize)?.as_deref())
-            .unwrap_or(&ZEROS)
+    pub(crate) fn padded_page(&self, number: u64) -> &[u8] {
+        self.stored_page(number).unwrap_or(&ZERO_PAGE)
     }
 
     /// Returns the part of a page that lies within the file.
-    pub(crate) fn bytes(&self, number: u64) -> &[u8] {
-        &self.page(number)[..self.length.saturating_sub(number * PAGE).min(PAGE) as usize]
+    pub(crate) fn page(&self, number: u64) -> &[u8] {
+        let length = self.length.saturating_sub(number * PAGE).min(PAGE);
+        &self.padded_page(number)[..length as usize]
+    }
+
+    /// Returns `None` for a page of zeros.
+    fn stored_page(&self, number: u64) -> Option<&[u8]> {
+        let chunk = self.chunks.get(&(number / PAGES_PER_CHUNK))?;
+        chunk.get((number % PAGES_PER_CHUNK) as usize)?.as_deref()
     }
 
     /// Overwrites the start of a page, as far as it lies within the file. Returns whether the page
     /// has changed.
     pub fn write(&mut self, number: u64, bytes: &[u8]) -> bool {
-        let old = self.bytes(number);
-        let count = old.len().min(bytes.len());
-        if old[..count] == bytes[..count] {
+        let old_bytes = self.page(number);
+        let count = old_bytes.len().min(bytes.len());
+        let new_bytes = &bytes[..count];
+        if old_bytes[..count] == *new_bytes {
             return false;
         }
-        match count {
-            PAGE_BYTES => self.store(number, &bytes[..count]),
-            _ => self.store(
-                number,
-                &[&bytes[..count], &self.page(number)[count..]].concat(),
-            ),
+
+        if count == PAGE_BYTES {
+            self.replace_page(number, new_bytes);
+        } else {
+            let page = [new_bytes, &self.padded_page(number)[count..]].concat();
+            self.replace_page(number, &page);
         }
         true
     }
 
-    fn store(&mut self, number: u64, page: &[u8]) {
-        let chunk = Arc::make_mut(
-            Arc::make_mut(&mut self.chunks)
-                .entry(number / CHUNK)
-                .or_default(),
-        );
-        let index = (number % CHUNK) as usize;
-        chunk.resize(chunk.len().max(index + 1), None);
-        let old = std::mem::replace(&mut chunk[index], (page != ZEROS).then(|| page.into()));
-        self.stored_pages =
-            self.stored_pages + u64::from(chunk[index].is_some()) - u64::from(old.is_some());
-        while chunk.pop_if(|last| last.is_none()).is_some() {}
-    }
+    /// `page` must have the size of a whole page.
+    fn replace_page(&mut self, number: u64, page: &[u8]) {
+        let chunks = Arc::make_mut(&mut self.chunks);
+        let chunk = Arc::make_mut(chunks.entry(number / PAGES_PER_CHUNK).or_default());
+        let index = (number % PAGES_PER_CHUNK) as usize;
+        if chunk.len() <= index {
+            chunk.resize(index + 1, None);
+        }
 
-    /// Returns the numbers of the pages in `range` that are not all zeros.
-    pub(crate) fn stored(&self, range: Range<u64>) -> impl Iterator<Item = u64> {
-        let Range { start, end } = range;
-        self.chunks
-            .range(start / CHUNK..=end.max(start) / CHUNK)
-            .flat_map(move |(key, chunk)| {
-                let first = key * CHUNK;
-                (start.max(first)..end.min(first + chunk.len() as u64))
-                    .filter(move |number| chunk[(number - first) as usize].is_some())
-            })
-    }
+        if chunk[index].is_some() {
+            self.stored_page_count -= 1;
+        }
+        if page == ZERO_PAGE {
+            chunk[index] = None;
+        } else {
+            chunk[index] = Some(page.into());
+            self.stored_page_count += 1;
+        }
 
-    /// Fills a range of pages with zeros.
-    pub(crate) fn clear(&mut self, range: Range<u64>) {
-        for number in Vec::from_iter(self.stored(range)) {
-            self.store(number, &ZEROS);
+        while matches!(chunk.last(), Some(None)) {
+            chunk.pop();
         }
     }
 
+    /// Returns the numbers of the pages in `range` that are not all zeros.
+    pub(crate) fn stored_pages(&self, range: Range<u64>) -> impl Iterator<Item = u64> {
+        let Range { start, end } = range;
+        let first_key = start / PAGES_PER_CHUNK;
+        // `BTreeMap::range` panics if the end is before the start.
+        let last_key = end.max(start) / PAGES_PER_CHUNK;
+
+        let chunks = self.chunks.range(first_key..=last_key);
+        chunks.flat_map(move |(key, chunk)| {
+            let chunk_start = key * PAGES_PER_CHUNK;
+            let chunk_end = chunk_start + chunk.len() as u64;
+            (start.max(chunk_start)..end.min(chunk_end))
+                .filter(move |number| chunk[(number - chunk_start) as usize].is_some())
+        })
+    }
+
+    /// Fills a range of pages with zeros.
+    pub(crate) fn clear_pages(&mut self, range: Range<u64>) {
+        let stored: Vec<u64> = self.stored_pages(range).collect();
+        for number in stored {
+            self.replace_page(number, &ZERO_PAGE);
+        }
+    }
+
+    /// Truncates the file, or extends it with zeros.
     pub fn set_length(&mut self, length: u64) {
-        if length < std::mem::replace(&mut self.length, length) {
-            let last = length / PAGE;
-            let rest = self.bytes(last).to_vec();
-            self.clear(last..u64::MAX);
-            self.write(last, &rest);
+        let is_truncation = length < self.length;
+        self.length = length;
+
+        if is_truncation {
+            // The bytes beyond the new end must become zeros, also those within the last page.
+            let last_page = length / PAGE;
+            let remaining_bytes = self.page(last_page).to_vec();
+            self.clear_pages(last_page..u64::MAX);
+            self.write(last_page, &remaining_bytes);
         }
     }
 
     /// Returns the numbers of the pages whose bytes within this file differ from the same bytes of
-    /// `older`.
-    pub(crate) fn changed_since(&self, older: &Self) -> Vec<u64> {
+    /// `older`, in ascending order.
+    pub(crate) fn pages_changed_since(&self, older: &Self) -> Vec<u64> {
         let keys: BTreeSet<u64> = self
             .chunks
             .keys()
             .chain(older.chunks.keys())
             .copied()
             .collect();
-        let candidates = keys.into_iter().flat_map(|key| {
-            let count = match (self.chunks.get(&key), older.chunks.get(&key)) {
-                (Some(new), Some(old)) if Arc::ptr_eq(new, old) => 0,
-                (new, old) => new
-                    .into_iter()
-                    .chain(old)
-                    .map(|chunk| chunk.len())
-                    .max()
-                    .unwrap_or(0),
-            };
-            key * CHUNK..key * CHUNK + count as u64
-        });
-        candidates
-            .filter(|number| !older.page(*number).starts_with(self.bytes(*number)))
+
+        keys.into_iter()
+            .flat_map(|key| self.pages_to_compare(older, key))
+            .filter(|&number| !older.padded_page(number).starts_with(self.page(number)))
             .collect()
+    }
+
+    /// Returns the pages of one chunk in which `self` and `other` may differ.
+    fn pages_to_compare(&self, other: &Self, key: u64) -> Range<u64> {
+        let count = match (self.chunks.get(&key), other.chunks.get(&key)) {
+            (Some(own), Some(other)) if Arc::ptr_eq(own, other) => 0,
+            (Some(own), Some(other)) => own.len().max(other.len()),
+            (Some(only), None) | (None, Some(only)) => only.len(),
+            (None, None) => 0,
+        };
+
+        let chunk_start = key * PAGES_PER_CHUNK;
+        chunk_start..chunk_start + count as u64
     }
 }
 
@@ -146,19 +184,18 @@ impl Serialize for Bytes<'_> {
     }
 }
 
+/// The stored form is a tuple: the length, the modification time, and the number and the bytes of
+/// each page that is not all zeros.
 impl Serialize for Content {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let pages: Vec<_> = self
-            .stored(0..u64::MAX)
-            .map(|number| (number, Bytes(self.page(number))))
+            .stored_pages(0..u64::MAX)
+            .map(|number| (number, Bytes(self.padded_page(number))))
             .collect();
         // Serde refuses times before 1970.
-        (
-            self.length,
-            self.modified.filter(|time| *time >= SystemTime::UNIX_EPOCH),
-            pages,
-        )
-            .serialize(serializer)
+        let modified = self.modified.filter(|time| *time >= SystemTime::UNIX_EPOCH);
+
+        (self.length, modified, pages).serialize(serializer)
     }
 }
 
@@ -166,6 +203,7 @@ impl<'de> Deserialize<'de> for Content {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let (length, modified, pages): (u64, _, Vec<(u64, &[u8])>) =
             Deserialize::deserialize(deserializer)?;
+
         let mut content = Self {
             length,
             modified,

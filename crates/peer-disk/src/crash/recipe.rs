@@ -1,4 +1,30 @@
 //! Chooses which unsynced changes a power loss undoes.
+//!
+//! A [`Recipe`] describes one crash state of a snapshot in a few bytes. A torn power loss uses
+//! `Recipe::Seeded` with the test's seed. An exploration checks many states of each snapshot, and
+//! takes their recipes from [`Recipe::plan`].
+//!
+//! A plan tries recipes in a fixed order, and skips each one whose state it already has. Here is
+//! the plan for a file whose page 1 was overwritten, and to which a few bytes were appended:
+//!
+//! ```text
+//! synced A B, written A X y
+//!
+//! recipe                       state
+//! lose everything              A B
+//! lose nothing                 A X y
+//! lose all lengths             A X
+//! lose all lengths and pages   skipped, because no name is unsynced: this is the first state
+//! lose all pages               A B 0
+//! lose the names, and so on    skipped, too
+//! then, by turns, lose one random change, and tear by a random seed:
+//!                              A B y and A X 0, in an order that depends on the plan's seed
+//! ```
+//!
+//! No other state exists, so the plan ends when many further recipes have only repeated these six.
+//!
+//! Users save seeds to reproduce failures. So the number, the order and the bounds of the random
+//! draws in this file must stay the same in every release.
 
 use std::collections::HashSet;
 
@@ -7,23 +33,27 @@ use rand::{Rng, SeedableRng};
 
 use super::content::PAGE;
 use super::snapshot::{Loss, Snapshot};
+use super::versions::Versions;
 
 /// With more unsynced pages than this, two seeds so rarely give the same state that a plan does not
-/// compare them.
-const FEW_PAGES: usize = 256;
-/// A plan is complete once this many seeds in a row have given no new state.
-const REPEATS: usize = 200;
+/// compare their states.
+const MAX_PAGES_TO_COMPARE: usize = 256;
+
+/// A plan is complete once this many recipes in a row have given no new state.
+const MAX_REPEATS: usize = 200;
 
 /// A short description of a list of losses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Recipe {
-    /// Loses all changes of the kinds that are set.
+    /// Loses all changes of the kinds that are set, and keeps all others.
     Kinds {
         names: bool,
         lengths: bool,
         pages: bool,
     },
+    /// Loses this one change.
     Only(Loss),
+    /// Loses a random part of the changes, which this seed chooses.
     Seeded(u64),
 }
 
@@ -34,8 +64,9 @@ impl Recipe {
         pages: false,
     };
 
+    /// Returns the sorted list of the losses that this recipe causes in a snapshot.
     pub fn losses(self, snapshot: &Snapshot) -> Vec<Loss> {
-        snapshot.effective(match self {
+        let losses = match self {
             Self::Kinds {
                 names,
                 lengths,
@@ -43,6 +74,7 @@ impl Recipe {
             } => {
                 let is_lost = |loss: &Loss| match loss {
                     Loss::Names => names,
+                    // The loss of a reshaping undoes the length and all pages of its file.
                     Loss::Reshaping { .. } => lengths && pages,
                     Loss::Length { .. } => lengths,
                     Loss::Page { .. } => pages,
@@ -50,36 +82,29 @@ impl Recipe {
                 snapshot.unsynced().filter(is_lost).collect()
             }
             Self::Only(loss) => vec![loss],
-            Self::Seeded(seed) => Dice::new(seed).tear(snapshot),
-        })
+            Self::Seeded(seed) => draw_losses(snapshot, &mut StableRng::new(seed)),
+        };
+        snapshot.effective(losses)
     }
 
-    /// Returns up to `limit` recipes for different states. The two whole states come first. Then
-    /// each kind of change is lost or kept as a whole, and then the loss of a single change
-    /// alternates with a seeded tear.
+    /// Returns up to `limit` recipes for different states. The synced and the written state come
+    /// first. Then each kind of change is lost or kept as a whole, and then the loss of a single
+    /// change alternates with a seeded tear.
     pub fn plan(snapshot: &Snapshot, seed: u64, limit: usize) -> Vec<Self> {
-        let has_lengths = snapshot
-            .changed()
-            .any(|(_, it)| it.has_unsynced_length() || it.reshaped.is_some());
-        let kinds =
-            [0b111, 0b000, 0b010, 0b011, 0b001, 0b100, 0b110, 0b101].map(|lost| Self::Kinds {
-                names: lost & 0b100 != 0 && snapshot.has_unsynced_names,
-                lengths: lost & 0b010 != 0 && has_lengths,
-                pages: lost & 0b001 != 0,
-            });
-        let (mut dice, mut singles) = (Dice::new(seed), Vec::from_iter(snapshot.unsynced()));
-        let drawn = (0_u64..).map(|turn| match singles.len() {
-            count @ 1.. if turn % 2 == 0 => Self::Only(singles.swap_remove(dice.below(count))),
-            _ => Self::Seeded(dice.0.next_u64()),
-        });
-        let is_large = snapshot.unsynced_pages() > FEW_PAGES;
-        let (mut plan, mut recipes, mut states, mut repeats) =
-            (Vec::new(), HashSet::new(), HashSet::new(), 0);
-        for recipe in kinds.into_iter().chain(drawn) {
-            if plan.len() == limit || repeats == REPEATS {
+        let candidates = recipes_by_kind(snapshot)
+            .into_iter()
+            .chain(RandomRecipes::new(snapshot, seed));
+
+        let mut seen = SeenStates::new(snapshot);
+        let mut plan = Vec::new();
+        let mut repeats = 0;
+        for recipe in candidates {
+            if plan.len() == limit || repeats == MAX_REPEATS {
                 break;
             }
-            if recipes.insert(recipe) && (is_large || states.insert(recipe.losses(snapshot))) {
+
+            let is_new = seen.insert(recipe);
+            if is_new {
                 plan.push(recipe);
                 repeats = 0;
             } else {
@@ -90,64 +115,213 @@ impl Recipe {
     }
 }
 
-/// Uses only the generator's raw output, so that a seed keeps its meaning with a new release of
-/// `rand`.
-struct Dice(Xoshiro256PlusPlus);
+/// Returns a recipe for each combination of the three kinds of change, in the order of a plan.
+fn recipes_by_kind(snapshot: &Snapshot) -> [Recipe; 8] {
+    const NOTHING: u8 = 0;
+    const NAMES: u8 = 0b100;
+    const LENGTHS: u8 = 0b010;
+    const PAGES: u8 = 0b001;
+    const LOST_KINDS: [u8; 8] = [
+        NAMES | LENGTHS | PAGES,
+        NOTHING,
+        LENGTHS,
+        LENGTHS | PAGES,
+        PAGES,
+        NAMES,
+        NAMES | LENGTHS,
+        NAMES | PAGES,
+    ];
 
-impl Dice {
+    let has_unsynced_lengths = snapshot
+        .changed_files()
+        .any(|(_, file)| file.has_unsynced_length() || file.reshaping.is_some());
+
+    // A kind that the snapshot lacks is left unset. Recipes that differ only in that kind are then
+    // equal, so a plan skips the repetition even if it does not compare states.
+    LOST_KINDS.map(|lost| Recipe::Kinds {
+        names: lost & NAMES != 0 && snapshot.has_unsynced_names,
+        lengths: lost & LENGTHS != 0 && has_unsynced_lengths,
+        pages: lost & PAGES != 0,
+    })
+}
+
+/// An endless sequence of recipes, in which the loss of a single change alternates with a seeded
+/// tear. Once each change has had its turn, only tears follow.
+struct RandomRecipes {
+    rng: StableRng,
+    /// The changes that no recipe has lost alone yet.
+    single_losses: Vec<Loss>,
+    is_single_loss_next: bool,
+}
+
+impl RandomRecipes {
+    fn new(snapshot: &Snapshot, seed: u64) -> Self {
+        Self {
+            rng: StableRng::new(seed),
+            single_losses: snapshot.unsynced().collect(),
+            is_single_loss_next: true,
+        }
+    }
+}
+
+impl Iterator for RandomRecipes {
+    type Item = Recipe;
+
+    fn next(&mut self) -> Option<Recipe> {
+        let recipe = if self.is_single_loss_next && !self.single_losses.is_empty() {
+            let index = self.rng.below(self.single_losses.len());
+            Recipe::Only(self.single_losses.swap_remove(index))
+        } else {
+            Recipe::Seeded(self.rng.next_u64())
+        };
+
+        self.is_single_loss_next = !self.is_single_loss_next;
+        Some(recipe)
+    }
+}
+
+/// The crash states that a plan already has.
+struct SeenStates<'a> {
+    snapshot: &'a Snapshot,
+    /// If this is false, different recipes count as different states.
+    compares_losses: bool,
+    recipes: HashSet<Recipe>,
+    loss_lists: HashSet<Vec<Loss>>,
+}
+
+impl<'a> SeenStates<'a> {
+    fn new(snapshot: &'a Snapshot) -> Self {
+        Self {
+            snapshot,
+            compares_losses: snapshot.unsynced_page_count() <= MAX_PAGES_TO_COMPARE,
+            recipes: HashSet::new(),
+            loss_lists: HashSet::new(),
+        }
+    }
+
+    /// Records the state of a recipe, and returns whether that state is new.
+    fn insert(&mut self, recipe: Recipe) -> bool {
+        let is_new_recipe = self.recipes.insert(recipe);
+        if is_new_recipe && self.compares_losses {
+            self.loss_lists.insert(recipe.losses(self.snapshot))
+        } else {
+            is_new_recipe
+        }
+    }
+}
+
+/// Draws the losses of a torn power loss: first that of the names, and then those of each changed
+/// file. The list is not sorted, and some of its losses may have no effect.
+fn draw_losses(snapshot: &Snapshot, rng: &mut StableRng) -> Vec<Loss> {
+    let mut losses = Vec::new();
+
+    // This draw is made even if no name is unsynced, unlike the draws for a file.
+    let loses_names = rng.one_in(2);
+    if loses_names && snapshot.has_unsynced_names {
+        losses.push(Loss::Names);
+    }
+
+    for (file, versions) in snapshot.changed_files() {
+        if versions.reshaping.is_some() && rng.one_in(4) {
+            losses.push(Loss::Reshaping { file });
+        }
+        if versions.has_unsynced_length() && rng.one_in(2) {
+            let length = draw_length(versions, rng);
+            losses.push(Loss::Length { file, length });
+        }
+        for page in draw_lost_pages(&versions.unsynced_pages, rng) {
+            losses.push(Loss::Page { file, page });
+        }
+    }
+    losses
+}
+
+/// Draws the length of a file that loses its written length: either a page boundary within its
+/// append, or its synced length.
+fn draw_length(versions: &Versions, rng: &mut StableRng) -> u64 {
+    let boundaries = versions.append_boundaries();
+    if !boundaries.is_empty() && rng.one_in(2) {
+        let count = (boundaries.end - boundaries.start) as usize;
+        let page = boundaries.start + rng.below(count) as u64;
+        page * PAGE
+    } else {
+        versions.synced.content.length()
+    }
+}
+
+/// Draws which of a file's unsynced pages are lost. It draws a pattern first, because a coin for
+/// each page alone would almost never lose exactly one page of many.
+fn draw_lost_pages(pages: &[u64], rng: &mut StableRng) -> Vec<u64> {
+    if pages.is_empty() {
+        return Vec::new();
+    }
+
+    let pivot = rng.below(pages.len());
+    match PagePattern::draw(rng) {
+        PagePattern::None => Vec::new(),
+        PagePattern::All => pages.to_vec(),
+        PagePattern::OnlyPivot => vec![pages[pivot]],
+        PagePattern::AllButPivot => [&pages[..pivot], &pages[pivot + 1..]].concat(),
+        PagePattern::FromPivot => pages[pivot..].to_vec(),
+        PagePattern::BeforePivot => pages[..pivot].to_vec(),
+        PagePattern::CoinForEach => {
+            let mut lost = Vec::new();
+            for &page in pages {
+                if rng.one_in(2) {
+                    lost.push(page);
+                }
+            }
+            lost
+        }
+    }
+}
+
+/// Which unsynced pages of a file a tear loses. The *pivot* is a random one of these pages.
+enum PagePattern {
+    None,
+    All,
+    OnlyPivot,
+    AllButPivot,
+    FromPivot,
+    BeforePivot,
+    CoinForEach,
+}
+
+impl PagePattern {
+    /// `CoinForEach` is twice as likely as each other pattern.
+    fn draw(rng: &mut StableRng) -> Self {
+        match rng.below(8) {
+            0 => Self::None,
+            1 => Self::All,
+            2 => Self::OnlyPivot,
+            3 => Self::AllButPivot,
+            4 => Self::FromPivot,
+            5 => Self::BeforePivot,
+            _ => Self::CoinForEach,
+        }
+    }
+}
+
+/// A random generator that uses only the raw output of `rand`'s generator, so that a seed keeps its
+/// meaning with a new release of `rand`.
+struct StableRng(Xoshiro256PlusPlus);
+
+impl StableRng {
     fn new(seed: u64) -> Self {
         Self(Xoshiro256PlusPlus::seed_from_u64(seed))
     }
 
+    fn next_u64(&mut self) -> u64 {
+        self.0.next_u64()
+    }
+
+    /// Draws a number from `0..bound`.
     fn below(&mut self, bound: usize) -> usize {
-        (self.0.next_u64() % bound as u64) as usize
+        (self.next_u64() % bound as u64) as usize
     }
 
-    fn tear(&mut self, snapshot: &Snapshot) -> Vec<Loss> {
-        let loses_names = self.below(2) == 0 && snapshot.has_unsynced_names;
-        let mut losses = Vec::from_iter(loses_names.then_some(Loss::Names));
-        for (file, versions) in snapshot.changed() {
-            if versions.reshaped.is_some() && self.below(4) == 0 {
-                losses.push(Loss::Reshaping { file });
-            }
-            if versions.has_unsynced_length() && self.below(2) == 0 {
-                let boundaries = versions.append_boundaries();
-                let length = match boundaries.clone().count() {
-                    count @ 1.. if self.below(2) == 0 => {
-                        (boundaries.start + self.below(count) as u64) * PAGE
-                    }
-                    _ => versions.synced.content.length(),
-                };
-                losses.push(Loss::Length { file, length });
-            }
-            losses.extend(
-                self.lost_pages(&versions.unsynced_pages)
-                    .into_iter()
-                    .map(|page| Loss::Page { file, page }),
-            );
-        }
-        losses
-    }
-
-    /// Picks a pattern first. A coin for each page alone would almost never lose exactly one page
-    /// of many.
-    fn lost_pages(&mut self, pages: &[u64]) -> Vec<u64> {
-        if pages.is_empty() {
-            return Vec::new();
-        }
-        let one = self.below(pages.len());
-        match self.below(8) {
-            0 => Vec::new(),
-            1 => pages.to_vec(),
-            2 => vec![pages[one]],
-            3 => [&pages[..one], &pages[one + 1..]].concat(),
-            4 => pages[one..].to_vec(),
-            5 => pages[..one].to_vec(),
-            _ => pages
-                .iter()
-                .copied()
-                .filter(|_| self.below(2) == 0)
-                .collect(),
-        }
+    /// Returns true with a probability of 1 in `count`.
+    fn one_in(&mut self, count: usize) -> bool {
+        self.below(count) == 0
     }
 }

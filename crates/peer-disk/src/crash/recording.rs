@@ -6,6 +6,7 @@ use peer_inspect::BlockedStack;
 
 use super::snapshot::Snapshot;
 
+/// The crash points of one workload.
 pub struct Recording {
     /// A point for each recorded sync, and a last one for the end of the workload.
     pub points: Vec<CrashPoint>,
@@ -26,11 +27,14 @@ pub struct CrashPoint {
     pub sync: Option<SyncCall>,
 }
 
+/// The sync during which a crash point was recorded.
 pub struct SyncCall {
     /// The first sync of the workload has the number 1.
     pub number: usize,
     /// The name of the system call.
     pub name: &'static str,
+    /// The synced file, relative to the peer's directory.
     pub path: PathBuf,
+    /// The stack of the thread that waits for the sync.
     pub stack: BlockedStack,
 }

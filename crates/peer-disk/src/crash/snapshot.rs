@@ -1,62 +1,55 @@
 //! A disk at one moment, and the rules for what a power loss can leave of it.
+//!
+//! A power loss decides independently about each of these unsynced changes:
+//!
+//! | change | if it is lost |
+//! |---|---|
+//! | the names of all files together | Every file has its synced paths. |
+//! | a [`Reshaping`](super::Reshaping) | The file has its synced content. Its other losses do not matter. |
+//! | the length of a file | The file has its synced length, or ends at a page boundary in an append. |
+//! | a page | The page has its synced bytes, or zeros if it was never synced. |
+//!
+//! To build the content of a file, a snapshot begins with the synced content, sets the length that
+//! the losses give it, and then copies each unsynced page that is not lost. In this example, a
+//! capital letter is a whole page, and `z` is a part of a page:
+//!
+//! ```text
+//! synced     A B
+//! written    A X Y z       the unsynced pages are 1, 2 and 3
+//! losses     Length { length: 3 * 4096 }, Page { page: 1 }
+//!
+//! A B        the synced content
+//! A B 0      with the length of the loss, which is in the middle of the append
+//! A B Y      with page 2; page 1 is lost, and page 3 is beyond the end
+//! ```
+//!
+//! Adding the loss of page 3 to that list would give the same state. [`Snapshot::effective`]
+//! removes such losses, so that callers can compare states by their lists.
 
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use super::content::{Content, PAGE};
-use super::state::{Attributes, DiskState, Entry};
-
-/// The names and the content of a file. A directory or a symbolic link has an empty content.
-#[derive(Clone, Default)]
-pub struct Version {
-    /// Sorted, and relative to the peer's directory. A file that does not exist in this version has
-    /// no path.
-    pub paths: Vec<PathBuf>,
-    pub content: Content,
-}
-
-/// A change after which the pages of a file no longer correspond to its synced pages. No real disk
-/// has a mixture of both.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reshaping {
-    /// A truncation to length 0.
-    Emptying,
-    /// A move of data to other offsets, as by `FALLOC_FL_COLLAPSE_RANGE`.
-    Shift,
-}
-
-/// One file as the node has synced it, and as the node has written it.
-pub struct Versions {
-    attributes: Attributes,
-    /// How the node has reshaped the file since its sync, and the synced content. `synced` then has
-    /// the least that a power loss leaves if it keeps the reshaping.
-    pub(super) reshaped: Option<(Reshaping, Content)>,
-    pub(crate) synced: Version,
-    pub(crate) written: Version,
-    pub(super) unsynced_pages: Vec<u64>,
-    /// Whether the node has called `sync_file_range` on the file since its last sync.
-    pub(crate) has_range_sync: bool,
-    /// The pages that a failed sync has dropped. Both versions lack them.
-    pub(crate) dropped_pages: Vec<u64>,
-}
+use super::state::{DiskState, Entry};
+use super::versions::Versions;
 
 /// The files of a disk, in an order that depends only on their paths.
 pub struct Snapshot {
     pub(crate) files: Vec<Versions>,
     /// The indices of the files whose content has an unsynced change.
-    changed: Vec<usize>,
+    changed_indices: Vec<usize>,
     pub(super) has_unsynced_names: bool,
 }
 
-/// One unsynced change that a power loss undoes. Lists of losses are sorted. `file` is an index
-/// into a snapshot.
+/// One unsynced change that a power loss undoes. `file` is an index into the files of a snapshot.
+///
+/// Lists of losses are sorted, so that a binary search finds a loss in them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Loss {
     /// All unsynced creations, renames and removals. File systems save these in order, and a
     /// snapshot does not know that order. So keeping only some of them could give a state that no
     /// real disk has.
     Names,
-    /// A [`Reshaping`], and all other unsynced changes of the file.
+    /// A [`Reshaping`](super::Reshaping), and all other unsynced changes of the file.
     Reshaping { file: usize },
     /// The file has this length instead of its written length.
     Length { file: usize, length: u64 },
@@ -64,166 +57,119 @@ pub enum Loss {
     Page { file: usize, page: u64 },
 }
 
-impl Versions {
-    pub fn new(
-        attributes: Attributes,
-        mut synced: Version,
-        written: Version,
-        reshaping: Option<Reshaping>,
-    ) -> Self {
-        let reshaped = reshaping
-            .filter(|_| synced.content.length() > 0)
-            .map(|reshaping| {
-                let after = match reshaping {
-                    Reshaping::Emptying => Content::default(),
-                    // It is not known which writes came before the shift, which has saved them.
-                    Reshaping::Shift => written.content.clone(),
-                };
-                (reshaping, std::mem::replace(&mut synced.content, after))
-            });
-        let unsynced_pages = written.content.changed_since(&synced.content);
-        Self {
-            attributes,
-            reshaped,
-            synced,
-            written,
-            unsynced_pages,
-            has_range_sync: false,
-            dropped_pages: Vec::new(),
-        }
-    }
-
-    pub(crate) fn paths(&self, losses: &[Loss]) -> &[PathBuf] {
-        if losses.first() == Some(&Loss::Names) {
-            &self.synced.paths
-        } else {
-            &self.written.paths
-        }
-    }
-
-    pub(super) fn has_unsynced_content(&self) -> bool {
-        self.reshaped.is_some() || self.has_unsynced_length() || !self.unsynced_pages.is_empty()
-    }
-
-    pub(super) fn has_unsynced_length(&self) -> bool {
-        self.synced.content.length() != self.written.content.length()
-    }
-
-    /// Returns the pages at whose start a partly saved append can end. Growth that contains a page
-    /// of zeros, or that ends at a page boundary, may be one `ftruncate` or `fallocate`, which
-    /// leaves no length in between.
-    pub(super) fn append_boundaries(&self) -> Range<u64> {
-        let pages =
-            self.synced.content.length() / PAGE + 1..self.written.content.length().div_ceil(PAGE);
-        let written = self.unsynced_pages.len()
-            - self
-                .unsynced_pages
-                .partition_point(|page| *page < pages.start);
-        if pages.start + written as u64 == pages.end
-            && !self.written.content.length().is_multiple_of(PAGE)
-        {
-            pages
-        } else {
-            0..0
-        }
+impl Loss {
+    /// Whether the sorted list `losses` contains this loss.
+    pub(super) fn is_in(self, losses: &[Self]) -> bool {
+        losses.binary_search(&self).is_ok()
     }
 }
 
 impl Snapshot {
     pub fn new(files: Vec<Versions>) -> Self {
-        let changed = (0..files.len())
-            .filter(|file| files[*file].has_unsynced_content())
+        let changed_indices = (0..files.len())
+            .filter(|&file| files[file].has_unsynced_content())
             .collect();
+        let has_unsynced_names = files.iter().any(Versions::has_unsynced_names);
+
         Self {
-            changed,
-            has_unsynced_names: files.iter().any(|it| it.synced.paths != it.written.paths),
             files,
+            changed_indices,
+            has_unsynced_names,
         }
     }
 
     /// Returns the files whose content has an unsynced change, with their indices.
-    pub(super) fn changed(&self) -> impl Iterator<Item = (usize, &Versions)> {
-        self.changed.iter().map(|&file| (file, &self.files[file]))
+    pub(super) fn changed_files(&self) -> impl Iterator<Item = (usize, &Versions)> {
+        self.changed_indices
+            .iter()
+            .map(|&file| (file, &self.files[file]))
     }
 
-    /// Returns a loss for each unsynced change.
+    /// Returns a loss for each unsynced change, in sorted order.
     pub fn unsynced(&self) -> impl Iterator<Item = Loss> {
-        let reshaped = self
-            .changed()
-            .filter(|(_, it)| it.reshaped.is_some())
+        let names = self.has_unsynced_names.then_some(Loss::Names);
+        let reshapings = self
+            .changed_files()
+            .filter(|(_, versions)| versions.reshaping.is_some())
             .map(|(file, _)| Loss::Reshaping { file });
-        let resized = self.changed().filter(|(_, it)| it.has_unsynced_length());
-        let lengths = resized.map(|(file, it)| Loss::Length {
-            file,
-            length: it.synced.content.length(),
+        let lengths = self
+            .changed_files()
+            .filter(|(_, versions)| versions.has_unsynced_length())
+            .map(|(file, versions)| Loss::Length {
+                file,
+                length: versions.synced.content.length(),
+            });
+        let pages = self.changed_files().flat_map(|(file, versions)| {
+            let pages = versions.unsynced_pages.iter();
+            pages.map(move |&page| Loss::Page { file, page })
         });
-        let pages = self.changed().flat_map(|(file, it)| {
-            it.unsynced_pages
-                .iter()
-                .map(move |&page| Loss::Page { file, page })
-        });
-        self.has_unsynced_names
-            .then_some(Loss::Names)
+
+        names
             .into_iter()
-            .chain(reshaped)
+            .chain(reshapings)
             .chain(lengths)
             .chain(pages)
     }
 
-    pub(crate) fn unsynced_pages(&self) -> usize {
+    pub(crate) fn unsynced_page_count(&self) -> usize {
         self.files
             .iter()
             .map(|file| file.unsynced_pages.len())
             .sum()
     }
 
+    /// Whether a failed sync has dropped a page of any file.
     pub fn has_dropped_pages(&self) -> bool {
         self.files.iter().any(|file| !file.dropped_pages.is_empty())
     }
 
+    /// Returns a file on which the node has called `sync_file_range` since its last sync.
+    pub fn range_synced(&self) -> Option<&Path> {
+        self.files
+            .iter()
+            .filter(|file| file.has_range_sync)
+            .find_map(|file| file.written.paths.first())
+            .map(PathBuf::as_path)
+    }
+
     /// Sorts the losses, and removes those without an effect on the state: the losses of a file
-    /// that has no name, and the pages whose changes lie beyond the end of their file.
+    /// that has no name, the lengths and pages of a file whose reshaping is lost, and the pages
+    /// whose changes lie beyond the end of their file.
     pub fn effective(&self, mut losses: Vec<Loss>) -> Vec<Loss> {
         losses.sort_unstable();
-        let exists = |file: usize| !self.files[file].paths(&losses).is_empty();
-        let is_changed =
-            |file: usize| exists(file) && losses.binary_search(&Loss::Reshaping { file }).is_err();
-        let has_effect = |loss: &Loss| match *loss {
+        losses
+            .iter()
+            .copied()
+            .filter(|&loss| self.has_effect(loss, &losses))
+            .collect()
+    }
+
+    /// Whether `loss` changes the state that the other `losses` give.
+    fn has_effect(&self, loss: Loss, losses: &[Loss]) -> bool {
+        let exists = |file| !self.paths_after(file, losses).is_empty();
+        let loses_reshaping = |file| Loss::Reshaping { file }.is_in(losses);
+
+        match loss {
             Loss::Names => true,
             Loss::Reshaping { file } => exists(file),
-            Loss::Length { file, .. } => is_changed(file),
+            Loss::Length { file, .. } => exists(file) && !loses_reshaping(file),
             Loss::Page { file, page } => {
-                is_changed(file) && self.is_change_visible(file, page, &losses)
+                exists(file) && !loses_reshaping(file) && self.is_change_visible(file, page, losses)
             }
-        };
-        losses.iter().copied().filter(has_effect).collect()
+        }
     }
 
     /// Whether an unsynced page has a change before the end that the file has after the losses.
     pub(super) fn is_change_visible(&self, file: usize, page: u64, losses: &[Loss]) -> bool {
-        let Versions {
-            synced, written, ..
-        } = &self.files[file];
-        match self.length(file, losses).saturating_sub(page * PAGE) {
-            PAGE.. => true,
-            part => {
-                synced.content.page(page)[..part as usize]
-                    != written.content.page(page)[..part as usize]
-            }
+        let bytes_until_end = self.length_after(file, losses).saturating_sub(page * PAGE);
+        if bytes_until_end >= PAGE {
+            return true;
         }
-    }
 
-    pub(crate) fn length(&self, of: usize, losses: &[Loss]) -> u64 {
-        match losses.get(losses.partition_point(|loss| {
-            *loss
-                < Loss::Length {
-                    file: of,
-                    length: 0,
-                }
-        })) {
-            Some(&Loss::Length { file, length }) if file == of => length,
-            _ => self.files[of].written.content.length(),
-        }
+        let versions = &self.files[file];
+        let visible = ..bytes_until_end as usize;
+        versions.synced.content.padded_page(page)[visible]
+            != versions.written.content.padded_page(page)[visible]
     }
 
     /// If `loss` cuts an append short, returns the loss of only the last page of that append.
@@ -231,34 +177,59 @@ impl Snapshot {
         let Loss::Length { file, .. } = loss else {
             return None;
         };
+
+        let last_page = self.files[file].append_boundaries().next_back()?;
         Some(Loss::Length {
             file,
-            length: self.files[file].append_boundaries().next_back()? * PAGE,
+            length: last_page * PAGE,
         })
     }
 
-    /// Returns the content of a file after the losses.
-    pub(crate) fn content(&self, file: usize, losses: &[Loss]) -> Content {
-        let Versions {
-            synced,
-            written,
-            unsynced_pages,
-            reshaped,
-            ..
-        } = &self.files[file];
-        if let Some((_, old)) = reshaped
-            .as_ref()
-            .filter(|_| losses.binary_search(&Loss::Reshaping { file }).is_ok())
-        {
-            return old.clone();
+    /// Returns the paths of a file after the losses. A file without a path does not exist.
+    pub(super) fn paths_after(&self, file: usize, losses: &[Loss]) -> &[PathBuf] {
+        // `Loss::Names` sorts before all other losses.
+        if losses.first() == Some(&Loss::Names) {
+            &self.files[file].synced.paths
+        } else {
+            &self.files[file].written.paths
         }
-        let mut content = synced.content.clone();
-        content.set_length(self.length(file, losses));
-        for &page in unsynced_pages {
-            if losses.binary_search(&Loss::Page { file, page }).is_err()
-                && content.write(page, written.content.bytes(page))
-            {
-                content.modified = written.content.modified;
+    }
+
+    /// Returns the length of a file after the losses, if the file keeps its reshaping.
+    pub(super) fn length_after(&self, file: usize, losses: &[Loss]) -> u64 {
+        // If the list has a loss of this file's length, that is the first one from here on.
+        let lower_bound = Loss::Length { file, length: 0 };
+        let index = losses.partition_point(|loss| *loss < lower_bound);
+
+        match losses.get(index) {
+            Some(&Loss::Length {
+                file: found,
+                length,
+            }) if found == file => length,
+            _ => self.files[file].written.content.length(),
+        }
+    }
+
+    /// Returns the content of a file after the losses.
+    pub(crate) fn content_after(&self, file: usize, losses: &[Loss]) -> Content {
+        let versions = &self.files[file];
+        if let Some(reshaping) = &versions.reshaping
+            && (Loss::Reshaping { file }).is_in(losses)
+        {
+            return reshaping.content_before.clone();
+        }
+
+        let written = &versions.written.content;
+        let mut content = versions.synced.content.clone();
+        content.set_length(self.length_after(file, losses));
+
+        for &page in &versions.unsynced_pages {
+            if (Loss::Page { file, page }).is_in(losses) {
+                continue;
+            }
+            let has_changed = content.write(page, written.page(page));
+            if has_changed {
+                content.modified = written.modified;
             }
         }
         content
@@ -266,23 +237,21 @@ impl Snapshot {
 
     /// Returns the whole disk after the losses.
     pub fn state(&self, losses: &[Loss]) -> DiskState {
-        let entries = self.files.iter().enumerate().map(|(file, versions)| Entry {
-            paths: versions.paths(losses).iter().map(Into::into).collect(),
-            attributes: versions.attributes.clone(),
-            content: self.content(file, losses),
-        });
-        let mut entries: Vec<_> = entries.filter(|entry| !entry.paths.is_empty()).collect();
+        let mut entries = Vec::new();
+        for (file, versions) in self.files.iter().enumerate() {
+            let paths = self.paths_after(file, losses);
+            if paths.is_empty() {
+                continue;
+            }
+            entries.push(Entry {
+                paths: paths.iter().map(Into::into).collect(),
+                attributes: versions.attributes.clone(),
+                content: self.content_after(file, losses),
+            });
+        }
+
+        // This puts each directory before its content.
         entries.sort_by(|one, other| one.paths.cmp(&other.paths));
         DiskState { entries }
-    }
-
-    /// Returns a file on which the node has called `sync_file_range` since its last sync.
-    pub fn range_synced(&self) -> Option<&Path> {
-        Some(
-            self.files
-                .iter()
-                .filter(|file| file.has_range_sync)
-                .find_map(|file| file.written.paths.first())?,
-        )
     }
 }

@@ -10,16 +10,19 @@ use std::io;
 use std::os::unix::fs::{FileExt, PermissionsExt, lchown, symlink};
 use std::path::{Component, Path};
 
+use rustix::fs::XattrFlags;
 use serde::{Deserialize, Serialize};
 
 use super::content::{Content, PAGE};
 
+/// One crash state, with the names, the attributes and the content of each of its files.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct DiskState {
     /// Each directory comes before its subdirectories.
     pub(super) entries: Vec<Entry>,
 }
 
+/// A file, a directory or another inode of a crash state.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Entry {
     /// One relative path for each hard link.
@@ -28,6 +31,7 @@ pub(super) struct Entry {
     pub content: Content,
 }
 
+/// The metadata of a file. A power loss does not roll it back.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Attributes {
     pub kind: Kind,
@@ -42,6 +46,7 @@ pub struct Attributes {
 pub enum Kind {
     File,
     Directory,
+    /// A symbolic link with this target.
     Symlink(OsString),
     /// A socket, a named pipe or a device. These store no data, and are not written into a new
     /// directory.
@@ -52,53 +57,52 @@ impl DiskState {
     /// Whether each path is unique and leads only through directories of this state. If so, writing
     /// the state changes nothing outside its root.
     pub fn is_tree(&self) -> bool {
-        let directories = self
+        let mut directories: HashSet<&Path> = self
             .entries
             .iter()
             .filter(|entry| entry.is_directory())
-            .flat_map(|entry| &entry.paths);
-        let directories: HashSet<&Path> =
-            directories.map(Path::new).chain([Path::new("")]).collect();
-        let mut seen = HashSet::new();
-        self.entries
-            .iter()
             .flat_map(|entry| &entry.paths)
             .map(Path::new)
-            .all(|path| {
-                path.components()
-                    .all(|part| matches!(part, Component::Normal(_)))
-                    && path
-                        .parent()
-                        .is_some_and(|parent| directories.contains(parent))
-                    && seen.insert(path)
-            })
+            .collect();
+        // The root is the parent of each path that has one component.
+        directories.insert(Path::new(""));
+
+        let paths = self.entries.iter().flat_map(|entry| &entry.paths);
+        let mut seen = HashSet::new();
+        for path in paths.map(Path::new) {
+            let has_only_names = path
+                .components()
+                .all(|component| matches!(component, Component::Normal(_)));
+            let has_parent = path
+                .parent()
+                .is_some_and(|parent| directories.contains(parent));
+            let is_unique = seen.insert(path);
+            if !(has_only_names && has_parent && is_unique) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Creates the files in the empty directory `root`.
     pub fn write(&self, root: &Path) -> io::Result<()> {
-        let stored = self
+        let mut entries: Vec<&Entry> = self
             .entries
             .iter()
-            .filter(|entry| entry.attributes.kind != Kind::Special);
-        let stored = stored.filter_map(|entry| Some((root.join(entry.paths.first()?), entry)));
-        let (directories, files): (Vec<_>, Vec<_>) =
-            stored.partition(|(_, entry)| entry.is_directory());
-        for (path, entry) in directories.iter().chain(&files) {
-            match &entry.attributes.kind {
-                Kind::Directory => fs::create_dir(path)?,
-                Kind::Symlink(target) => symlink(target, path)?,
-                _ => write_file(&entry.content, path)?,
-            }
-            entry.paths[1..]
-                .iter()
-                .try_for_each(|link| fs::hard_link(path, root.join(link)))?;
+            .filter(|entry| entry.attributes.kind != Kind::Special && !entry.paths.is_empty())
+            .collect();
+        // All directories come first, because the hard links of a file can be in any of them.
+        entries.sort_by_key(|entry| !entry.is_directory());
+
+        for entry in &entries {
+            entry.create(root)?;
         }
+
         // The modes come last, because they may make a directory read-only.
-        directories
-            .iter()
-            .chain(&files)
-            .rev()
-            .try_for_each(|(path, entry)| entry.attributes.apply(path))
+        for entry in entries.iter().rev() {
+            entry.attributes.apply(&root.join(&entry.paths[0]))?;
+        }
+        Ok(())
     }
 }
 
@@ -106,20 +110,39 @@ impl Entry {
     fn is_directory(&self) -> bool {
         self.attributes.kind == Kind::Directory
     }
+
+    /// Creates the entry at its first path below `root`, and a hard link at each other path.
+    fn create(&self, root: &Path) -> io::Result<()> {
+        let path = root.join(&self.paths[0]);
+        match &self.attributes.kind {
+            Kind::Directory => fs::create_dir(&path)?,
+            Kind::Symlink(target) => symlink(target, &path)?,
+            _ => write_file(&self.content, &path)?,
+        }
+
+        for link in &self.paths[1..] {
+            fs::hard_link(&path, root.join(link))?;
+        }
+        Ok(())
+    }
 }
 
+/// Creates a file with this content. Its pages of zeros become holes.
 fn write_file(content: &Content, path: &Path) -> io::Result<()> {
     let file = File::create_new(path)?;
     file.set_len(content.length())?;
-    content
-        .stored(0..u64::MAX)
-        .try_for_each(|page| file.write_all_at(content.bytes(page), page * PAGE))?;
-    content
-        .modified
-        .map_or(Ok(()), |modified| file.set_modified(modified))
+    for page in content.stored_pages(0..u64::MAX) {
+        file.write_all_at(content.page(page), page * PAGE)?;
+    }
+
+    if let Some(modified) = content.modified {
+        file.set_modified(modified)?;
+    }
+    Ok(())
 }
 
 impl Attributes {
+    /// Gives the file at `path` this owner, this mode and these extended attributes.
     fn apply(&self, path: &Path) -> io::Result<()> {
         // Only root can give a file away. An ordinary user's nodes run as that user, who owns the
         // file already.
@@ -127,12 +150,11 @@ impl Attributes {
         if matches!(self.kind, Kind::Symlink(_)) {
             return Ok(());
         }
-        for (name, value) in self
-            .extended
-            .iter()
-            .filter(|(name, _)| name.starts_with(b"user."))
-        {
-            rustix::fs::lsetxattr(path, &name[..], value, rustix::fs::XattrFlags::empty())?;
+
+        for (name, value) in &self.extended {
+            if name.starts_with(b"user.") {
+                rustix::fs::lsetxattr(path, &name[..], value, XattrFlags::empty())?;
+            }
         }
         fs::set_permissions(path, Permissions::from_mode(self.mode & 0o777))
     }

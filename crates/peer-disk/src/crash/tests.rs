@@ -7,20 +7,26 @@ use rand::{RngExt, SeedableRng};
 
 use super::*;
 
+/// An empty path means that the file has no name.
 fn version(path: &str, bytes: &[u8]) -> Version {
     let mut content = Content::default();
     content.set_length(bytes.len() as u64);
     for (page, bytes) in (0..).zip(bytes.chunks(PAGE_BYTES)) {
         content.write(page, bytes);
     }
-    Version {
-        paths: Vec::from_iter((!path.is_empty()).then(|| path.into())),
-        content,
+
+    let mut paths = Vec::new();
+    if !path.is_empty() {
+        paths.push(path.into());
     }
+    Version { paths, content }
 }
 
-/// Takes the synced and the written path and bytes. An empty path means that the file has no name.
-fn file(synced: (&str, &[u8]), written: (&str, &[u8])) -> Versions {
+/// Takes the path and the bytes of the synced version, and those of the written version.
+fn file(
+    (synced_path, synced_bytes): (&str, &[u8]),
+    (written_path, written_bytes): (&str, &[u8]),
+) -> Versions {
     let attributes = Attributes {
         kind: Kind::File,
         mode: 0o600,
@@ -30,12 +36,13 @@ fn file(synced: (&str, &[u8]), written: (&str, &[u8])) -> Versions {
     };
     Versions::new(
         attributes,
-        version(synced.0, synced.1),
-        version(written.0, written.1),
+        version(synced_path, synced_bytes),
+        version(written_path, written_bytes),
         None,
     )
 }
 
+/// A snapshot with the one file `db`, whose name is synced.
 fn changed(synced: &[u8], written: &[u8]) -> Snapshot {
     Snapshot::new(vec![file(("db", synced), ("db", written))])
 }
@@ -46,25 +53,20 @@ fn overwritten(pages: usize) -> Snapshot {
 }
 
 fn bytes(content: &Content) -> Vec<u8> {
-    Vec::from_iter((0..content.length().div_ceil(PAGE)).map(|page| content.bytes(page))).concat()
+    let page_count = content.length().div_ceil(PAGE);
+    let pages: Vec<&[u8]> = (0..page_count).map(|page| content.page(page)).collect();
+    pages.concat()
 }
 
 /// The content of the file `db` in each planned state.
 fn planned(snapshot: &Snapshot) -> Vec<Vec<u8>> {
-    let content = |recipe: Recipe| {
+    let mut contents = Vec::new();
+    for recipe in Recipe::plan(snapshot, 1, 64) {
         let DiskState { entries } = snapshot.state(&recipe.losses(snapshot));
-        bytes(
-            &entries
-                .iter()
-                .find(|entry| entry.paths == ["db"])
-                .unwrap()
-                .content,
-        )
-    };
-    Recipe::plan(snapshot, 1, 64)
-        .into_iter()
-        .map(content)
-        .collect()
+        let db = entries.iter().find(|entry| entry.paths == ["db"]).unwrap();
+        contents.push(bytes(&db.content));
+    }
+    contents
 }
 
 #[test]
@@ -79,9 +81,11 @@ fn each_page_is_old_or_new_and_untouched_bytes_survive() {
             let end = written.len().min(start + random.random_range(0..5000));
             written[start..end].fill(random.random_range(0..4));
         }
+
         let mut old = synced.clone();
         old.resize(20_000, 0);
         let new = [&written, &old[written.len()..]].concat();
+
         let states = planned(&changed(&synced, &written));
         assert!(states[0] == synced && states[1] == written);
         assert_eq!(
@@ -134,8 +138,11 @@ fn a_truncation_clears_the_bytes_beyond_it_in_one_copy_only() {
     copy.set_length(5000);
     copy.set_length(2 << 20);
     assert!(bytes(&copy) == [vec![1; 5000], vec![0; (2 << 20) - 5000]].concat());
-    assert_eq!((copy.size(), original.size()), (2 * PAGE, 3 << 20));
-    assert_eq!(copy.changed_since(&original), Vec::from_iter(1..512));
+    assert_eq!(
+        (copy.memory_size(), original.memory_size()),
+        (2 * PAGE, 3 << 20)
+    );
+    assert_eq!(copy.pages_changed_since(&original), Vec::from_iter(1..512));
 }
 
 /// Users save seeds to reproduce failures. If this test fails, fix the code instead of the expected
@@ -170,10 +177,10 @@ fn a_seed_gives_the_same_tear_in_every_release() {
 fn seeds_choose_the_length_and_the_page_independently() {
     let snapshot = changed(b"1", b"12");
     let states: Vec<_> = (0..1000)
-        .map(|seed| bytes(&snapshot.content(0, &Recipe::Seeded(seed).losses(&snapshot))))
+        .map(|seed| bytes(&snapshot.content_after(0, &Recipe::Seeded(seed).losses(&snapshot))))
         .collect();
-    let counts =
-        [&b"1"[..], b"1\0", b"12"].map(|state| states.iter().filter(|it| *it == state).count());
+    let counts = [&b"1"[..], b"1\0", b"12"]
+        .map(|state| states.iter().filter(|found| *found == state).count());
     assert!(
         matches!(counts, [450..550, 200..300, 200..300]),
         "{counts:?}"

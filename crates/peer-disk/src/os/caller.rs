@@ -12,18 +12,34 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use peer_base::os::procfs::{self, MapsEntry, ProcDir, ProcFields};
+use peer_base::os::procfs::{self, ProcDir, ProcFields};
+use peer_base::util::mutex::Mutex;
 use rustix::fs::OFlags;
+use rustix::process::{dumpable_behavior, set_dumpable_behavior};
 
 use super::inode::Inode;
 
-/// A thread whose system call is suspended, represented by its directory in `/proc`.
-pub(super) struct Caller(ProcDir);
+const OCTAL: u32 = 8;
+const DECIMAL: u32 = 10;
 
+/// A thread whose system call is suspended.
+pub(super) struct Caller {
+    proc_dir: ProcDir,
+}
+
+/// A file that the caller has open.
 pub(super) struct OpenFile {
     pub(super) inode: Inode,
     pub(super) flags: OFlags,
     pub(super) position: u64,
+}
+
+/// A path that the caller has passed, in a form that has the same meaning in this process.
+pub(super) struct PathArgument {
+    /// The directory at which the path starts.
+    pub(super) start: Inode,
+    /// The path relative to `start`.
+    pub(super) rest: PathBuf,
 }
 
 /// The process attributes that determine the owner and mode of a new file.
@@ -33,9 +49,17 @@ pub(super) struct Creator {
     pub(super) umask: u32,
 }
 
+/// The user and group with which a thread accesses files.
+struct FileSystemIds {
+    user: u32,
+    group: u32,
+}
+
 impl Caller {
     pub(super) fn new(tid: u32) -> Self {
-        Self(ProcDir::Id(tid))
+        Self {
+            proc_dir: ProcDir::Id(tid),
+        }
     }
 
     /// Runs `inspect`. If permission is denied, runs it again as the user of the suspended thread.
@@ -43,33 +67,45 @@ impl Caller {
     /// users.
     pub(super) fn with_access<T>(&self, inspect: impl Fn() -> io::Result<T>) -> io::Result<T> {
         match inspect() {
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                let owner = fs::metadata(self.0.path(""))?;
-                let before = set_file_user((owner.uid(), owner.gid()));
-                let inspected = inspect();
-                set_file_user(before);
-                inspected
-            }
-            inspected => inspected,
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
+            result => return result,
         }
+
+        let metadata = fs::metadata(self.proc_dir.path(""))?;
+        let own_ids = replace_file_system_ids(FileSystemIds {
+            user: metadata.uid(),
+            group: metadata.gid(),
+        });
+        let result = inspect();
+        replace_file_system_ids(own_ids);
+        result
     }
 
-    /// The regular file or directory that `fd` is open on.
-    pub(super) fn file(&self, fd: u64) -> io::Result<Option<OpenFile>> {
+    /// Returns the regular file or directory that `fd` is open on.
+    pub(super) fn open_file(&self, fd: u64) -> io::Result<Option<OpenFile>> {
         let fd = fd as i32;
-        let inode = Inode::resolve(&self.0.descriptor_path(fd), OFlags::empty())?;
-        let Some(inode) = inode.filter(|inode| inode.kind.is_file() || inode.kind.is_dir()) else {
+        let fd_path = self.proc_dir.descriptor_path(fd);
+        let Some(inode) = Inode::open_handle(&fd_path, OFlags::empty())? else {
             return Ok(None);
         };
-        let info = match self.0.descriptor_info(fd) {
+        if !inode.kind.is_file() && !inode.kind.is_dir() {
+            return Ok(None);
+        }
+
+        let info = match self.proc_dir.descriptor_info(fd) {
+            Ok(info) => info,
+            // The descriptor was closed meanwhile.
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            info => info?,
+            Err(error) => return Err(error),
         };
-        let (flags, position) = (
-            OFlags::from_bits_retain(field(&info, "flags", 8)? as u32),
-            field(&info, "pos", 10)?,
-        );
-        Ok((!flags.contains(OFlags::PATH)).then_some(OpenFile {
+        let flags = OFlags::from_bits_retain(parse_field(&info, "flags", OCTAL)? as u32);
+        let position = parse_field(&info, "pos", DECIMAL)?;
+        if flags.contains(OFlags::PATH) {
+            // The kernel refuses to sync or write through such a descriptor.
+            return Ok(None);
+        }
+
+        Ok(Some(OpenFile {
             inode,
             flags,
             position,
@@ -77,85 +113,93 @@ impl Caller {
     }
 
     /// Reads up to `length` bytes of the caller's memory, and stops at the first unmapped address.
-    fn memory(&self, address: u64, length: usize) -> io::Result<Vec<u8>> {
+    fn read_memory(&self, address: u64, length: usize) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; length];
-        let read = self
-            .0
-            .open_memory()?
-            .read_at(&mut bytes, address)
-            .unwrap_or(0);
-        bytes.truncate(read);
+        let memory = self.proc_dir.open_memory()?;
+        let count = memory.read_at(&mut bytes, address).unwrap_or(0);
+        bytes.truncate(count);
         Ok(bytes)
     }
 
     /// Reads up to `count` 64-bit words of the caller's memory, and stops at the first unmapped
     /// address.
-    pub(super) fn words(&self, address: u64, count: u64) -> io::Result<Vec<u64>> {
+    pub(super) fn read_words(&self, address: u64, count: u64) -> io::Result<Vec<u64>> {
+        // The count comes from the caller, so it is limited before memory is allocated.
         let count = u16::try_from(count).unwrap_or(u16::MAX);
-        let bytes = self.memory(address, usize::from(count) * size_of::<u64>())?;
-        Ok(bytes
-            .as_chunks()
-            .0
-            .iter()
-            .copied()
-            .map(u64::from_ne_bytes)
-            .collect())
+        let bytes = self.read_memory(address, usize::from(count) * size_of::<u64>())?;
+
+        let (words, _partial_word) = bytes.as_chunks();
+        Ok(words.iter().copied().map(u64::from_ne_bytes).collect())
     }
 
-    /// Translates the directory and path arguments of `openat` into a handle to the starting
-    /// directory and a path relative to that directory.
-    pub(super) fn path(
+    /// Reads the directory and path arguments of `openat`.
+    pub(super) fn read_path(
         &self,
-        directory: u64,
+        directory_fd: u64,
         address: u64,
-    ) -> io::Result<Option<(Inode, PathBuf)>> {
-        let bytes = self.memory(address, libc::PATH_MAX as usize)?;
+    ) -> io::Result<Option<PathArgument>> {
+        let bytes = self.read_memory(address, libc::PATH_MAX as usize)?;
         let Some(end) = bytes.iter().position(|byte| *byte == 0) else {
             return Ok(None);
         };
         let path = Path::new(OsStr::from_bytes(&bytes[..end]));
-        let starts = [
-            (ProcDir::Own.path(""), "."),
-            (ProcDir::OwnThread.path(""), "."),
-            ("/dev/fd".into(), "fd"),
-            ("/".into(), "root"),
-        ];
-        let absolute = starts
-            .iter()
-            .find_map(|(prefix, start)| Some((*start, path.strip_prefix(prefix).ok()?)));
-        let (start, rest) = match (absolute, directory as i32) {
-            (Some((start, rest)), _) => (start.to_owned(), rest),
+
+        let (proc_entry, rest) = match (split_absolute_path(path), directory_fd as i32) {
+            (Some((proc_entry, rest)), _) => (proc_entry.to_owned(), rest),
             (None, libc::AT_FDCWD) => ("cwd".to_owned(), path),
             (None, fd) => (format!("fd/{fd}"), path),
         };
-        Ok(Inode::resolve(&self.0.path(&start), OFlags::empty())?
-            .map(|start| (start, rest.to_owned())))
+
+        let start = Inode::open_handle(&self.proc_dir.path(&proc_entry), OFlags::empty())?;
+        Ok(start.map(|start| PathArgument {
+            start,
+            rest: rest.to_owned(),
+        }))
     }
 
-    /// The inode numbers of the shared mappings that overlap `range`.
-    pub(super) fn mapped(&self, range: Range<u64>) -> io::Result<Vec<u64>> {
-        let overlaps = |it: &MapsEntry<'_>| {
-            it.permissions.ends_with('s') && it.start < range.end && range.start < it.end
-        };
-        Ok(procfs::mappings(&self.0.maps()?)
-            .filter(overlaps)
-            .filter_map(|it| it.inode())
+    /// Returns the inode numbers of the shared mappings that overlap a range of addresses.
+    pub(super) fn mapped_inodes(&self, addresses: Range<u64>) -> io::Result<Vec<u64>> {
+        let maps = self.proc_dir.maps()?;
+        Ok(procfs::mappings(&maps)
+            .filter(|mapping| mapping.permissions.ends_with('s'))
+            .filter(|mapping| mapping.start < addresses.end && addresses.start < mapping.end)
+            .filter_map(|mapping| mapping.inode())
             .collect())
     }
 
     pub(super) fn creator(&self) -> io::Result<Creator> {
-        let status = self.0.status()?;
-        let number = |name, radix| field(&status, name, radix).map(|number| number as u32);
+        let status = self.proc_dir.status()?;
         Ok(Creator {
-            user: number("Uid", 10)?,
-            group: number("Gid", 10)?,
-            umask: number("Umask", 8)?,
+            user: parse_field(&status, "Uid", DECIMAL)? as u32,
+            group: parse_field(&status, "Gid", DECIMAL)? as u32,
+            umask: parse_field(&status, "Umask", OCTAL)? as u32,
         })
     }
 }
 
-/// The last number of a field. Of the user ids and the group ids, that is the one for file access.
-fn field(fields: &ProcFields, name: &str, radix: u32) -> io::Result<u64> {
+/// Splits an absolute path of the caller into the entry of its directory in `/proc` at which the
+/// path starts, and the rest. Returns `None` for a relative path.
+///
+/// The first three prefixes mean the process that resolves them, which would be this process.
+fn split_absolute_path(path: &Path) -> Option<(&'static str, &Path)> {
+    let proc_entries = [
+        (ProcDir::Own.path(""), "."),
+        (ProcDir::OwnThread.path(""), "."),
+        ("/dev/fd".into(), "fd"),
+        ("/".into(), "root"),
+    ];
+
+    for (prefix, proc_entry) in proc_entries {
+        if let Ok(rest) = path.strip_prefix(prefix) {
+            return Some((proc_entry, rest));
+        }
+    }
+    None
+}
+
+/// Parses the last number of a field. Of the user ids and the group ids, that is the one for file
+/// access.
+fn parse_field(fields: &ProcFields, name: &str, radix: u32) -> io::Result<u64> {
     let digits = fields
         .get(name)
         .and_then(|value| value.split_whitespace().last());
@@ -165,22 +209,32 @@ fn field(fields: &ProcFields, name: &str, radix: u32) -> io::Result<u64> {
 
 /// Sets the user and group with which this thread accesses files, if the kernel permits the change.
 /// Returns the previous user and group.
-fn set_file_user((user, group): (u32, u32)) -> (u32, u32) {
-    use rustix::process::{dumpable_behavior, set_dumpable_behavior};
+fn replace_file_system_ids(ids: FileSystemIds) -> FileSystemIds {
     /// Changing the file system user clears the dumpable flag of the whole process, so this
     /// function saves and restores the flag. Without this lock, a second thread could save the
     /// cleared flag and restore that wrong value.
-    static CHANGING: peer_base::util::mutex::Mutex<()> = peer_base::util::mutex::Mutex::new(());
-    let _changing = CHANGING.lock();
-    let (dumpable, capabilities) = (dumpable_behavior(), rustix::thread::capabilities(None));
-    // SAFETY: `setfsuid` and `setfsgid` accept any id, and affect only this thread.
-    let before = unsafe { (libc::setfsuid(user) as u32, libc::setfsgid(group) as u32) };
-    // Restore the capabilities that `setfsuid` has dropped. The kernel lets this thread inspect
-    // another thread only if it has all the capabilities of that other thread. If restoring them
-    // fails, the inspection reports an error.
-    let _ = capabilities.and_then(|sets| rustix::thread::set_capabilities(None, sets));
-    // Restoring the dumpable flag fails only if its value was 2, which only the kernel can set.
-    // That failure is harmless, because `setfsuid` has not changed the flag in that case.
-    let _ = dumpable.and_then(set_dumpable_behavior);
-    before
+    static DUMPABLE_FLAG_LOCK: Mutex<()> = Mutex::new(());
+    let _guard = DUMPABLE_FLAG_LOCK.lock();
+
+    let dumpable = dumpable_behavior();
+    let capabilities = rustix::thread::capabilities(None);
+
+    // SAFETY: `setfsuid` accepts any id, and affects only this thread.
+    let user = unsafe { libc::setfsuid(ids.user) } as u32;
+    // SAFETY: `setfsgid` accepts any id, and affects only this thread.
+    let group = unsafe { libc::setfsgid(ids.group) } as u32;
+
+    if let Ok(capabilities) = capabilities {
+        // Restore the capabilities that `setfsuid` has dropped. The kernel lets this thread inspect
+        // another thread only if it has all the capabilities of that other thread. If restoring
+        // them fails, the inspection reports an error.
+        let _ = rustix::thread::set_capabilities(None, capabilities);
+    }
+    if let Ok(dumpable) = dumpable {
+        // Restoring the dumpable flag fails only if its value was 2, which only the kernel can set.
+        // That failure is harmless, because `setfsuid` has not changed the flag in that case.
+        let _ = set_dumpable_behavior(dumpable);
+    }
+
+    FileSystemIds { user, group }
 }

@@ -11,16 +11,28 @@ use rustix::io::Errno;
 
 /// The interval for polling the coarse clock that file timestamps use. That clock ticks every 1 to
 /// 10 ms.
-const TICK_POLL: Duration = Duration::from_millis(1);
+const TICK_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Returns the first range of bytes at or after `offset` that has no hole.
-pub(crate) fn next_data(file: &File, offset: u64) -> io::Result<Option<Range<u64>>> {
-    let start = rustix::fs::seek(file, SeekFrom::Data(offset));
-    match start
-        .and_then(|start| Ok(start..rustix::fs::seek(file, SeekFrom::Hole(start))?.max(start + 1)))
-    {
+pub(crate) fn next_data_range(file: &File, offset: u64) -> io::Result<Option<Range<u64>>> {
+    let Some(start) = seek_within_file(file, SeekFrom::Data(offset))? else {
+        return Ok(None);
+    };
+    let Some(end) = seek_within_file(file, SeekFrom::Hole(start))? else {
+        return Ok(None);
+    };
+
+    // The data may have become a hole meanwhile. The range is never empty, so that a caller that
+    // continues at its end makes progress.
+    Ok(Some(start..end.max(start + 1)))
+}
+
+/// Returns the new position, or `None` if the search has reached the end of the file.
+fn seek_within_file(file: &File, target: SeekFrom) -> io::Result<Option<u64>> {
+    match rustix::fs::seek(file, target) {
+        Ok(position) => Ok(Some(position)),
         Err(Errno::NXIO) => Ok(None),
-        found => Ok(Some(found?)),
+        Err(errno) => Err(errno.into()),
     }
 }
 
@@ -36,11 +48,12 @@ pub(crate) fn timestamp_barrier() -> SystemTime {
     let barrier = SystemTime::now();
     // The second condition ends the wait if the clock is set back.
     while coarse_now() <= barrier && barrier <= SystemTime::now() {
-        std::thread::park_timeout(TICK_POLL);
+        std::thread::park_timeout(TICK_POLL_INTERVAL);
     }
     barrier
 }
 
+/// Reads the clock from which the kernel takes the timestamps of files.
 fn coarse_now() -> SystemTime {
     let mut now = libc::timespec {
         tv_sec: 0,

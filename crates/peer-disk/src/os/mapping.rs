@@ -7,34 +7,44 @@ use std::ffi::c_void;
 use std::fs::File;
 use std::os::fd::AsRawFd;
 
+/// A read-only mapping of a file.
 pub(crate) struct Mapping {
     start: *mut c_void,
     length: usize,
 }
 
 impl Mapping {
+    /// Maps the first `length` bytes of a file. Returns `None` if the kernel refuses that.
     pub(crate) fn new(file: &File, length: u64) -> Option<Self> {
         let length = usize::try_from(length).ok()?;
-        // SAFETY: the kernel chooses a free address, and `madvise` affects only the new mapping.
-        unsafe {
-            let start = libc::mmap(
+        // SAFETY: the kernel chooses a free address.
+        let start = unsafe {
+            libc::mmap(
                 std::ptr::null_mut(),
                 length,
                 libc::PROT_READ,
                 libc::MAP_SHARED,
                 file.as_raw_fd(),
                 0,
-            );
-            let mapping = (start != libc::MAP_FAILED).then(|| Self { start, length })?;
-            (libc::madvise(start, length, libc::MADV_RANDOM) == 0).then_some(mapping)
+            )
+        };
+        if start == libc::MAP_FAILED {
+            return None;
         }
+        let mapping = Self { start, length };
+
+        // SAFETY: the advice affects only the new mapping.
+        let status = unsafe { libc::madvise(start, length, libc::MADV_RANDOM) };
+        (status == 0).then_some(mapping)
     }
 
     /// Returns how many bytes were read, which is less than requested only at the end of the
     /// mapping. Returns `None` if the file was truncated, or if a container forbids the system
     /// call.
     pub(crate) fn read_at(&self, buffer: &mut [u8], offset: u64) -> Option<usize> {
-        let count = buffer.len().min(self.length.checked_sub(offset as usize)?);
+        let bytes_until_end = self.length.checked_sub(offset as usize)?;
+        let count = buffer.len().min(bytes_until_end);
+
         let to = libc::iovec {
             iov_base: buffer.as_mut_ptr().cast(),
             iov_len: count,

@@ -1,7 +1,7 @@
 //! Reports which names have changed in a set of directories.
 
 use std::collections::HashMap;
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsStr;
 use std::io;
 use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
@@ -10,14 +10,18 @@ use std::os::unix::ffi::OsStrExt;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, Reader, WatchFlags};
 use rustix::io::Errno;
 
-use super::inode::{Inode, InodeId};
+use super::inode::{EntryKey, Inode, InodeId};
 
 /// The maximum number of changes that one call reads, so that a busy node cannot keep the call from
 /// returning.
-const MOST: usize = 1 << 16;
+const MAX_CHANGES: usize = 1 << 16;
+
+/// The size of the buffer for the events of one read, in bytes.
+const EVENT_BUFFER_SIZE: usize = 4096;
 
 pub(crate) struct NameWatcher {
     inotify: OwnedFd,
+    /// The directory of each watch descriptor.
     directories: HashMap<i32, InodeId>,
 }
 
@@ -31,33 +35,36 @@ impl NameWatcher {
 
     pub(crate) fn watch(&mut self, directory: &Inode) -> io::Result<()> {
         let events = WatchFlags::CREATE | WatchFlags::DELETE | WatchFlags::MOVE;
-        self.directories.insert(
-            inotify::add_watch(&self.inotify, directory.link(), events)?,
-            directory.id,
-        );
+        let watch = inotify::add_watch(&self.inotify, directory.proc_path(), events)?;
+        self.directories.insert(watch, directory.id);
         Ok(())
     }
 
-    /// Returns the directory and the name of each change since the last call. Fails if there were
-    /// too many.
-    pub(crate) fn changes(&mut self) -> io::Result<Vec<(InodeId, OsString)>> {
-        let (mut buffer, mut changes) = ([MaybeUninit::uninit(); 4096], Vec::new());
+    /// Returns the entry of each change since the last call. Fails if there were too many.
+    pub(crate) fn take_changes(&mut self) -> io::Result<Vec<EntryKey>> {
+        let mut buffer = [MaybeUninit::uninit(); EVENT_BUFFER_SIZE];
         let mut reader = Reader::new(&self.inotify, &mut buffer);
+
+        let mut changes = Vec::new();
         loop {
             let event = match reader.next() {
+                Ok(event) => event,
                 Err(Errno::AGAIN) => return Ok(changes),
-                event => event?,
+                Err(errno) => return Err(errno.into()),
             };
-            if event.events().contains(ReadFlags::QUEUE_OVERFLOW) || changes.len() == MOST {
+
+            if event.events().contains(ReadFlags::QUEUE_OVERFLOW) || changes.len() == MAX_CHANGES {
                 return Err(Errno::OVERFLOW.into());
             }
             if event.events().contains(ReadFlags::IGNORED) {
+                // The kernel has removed the watch, for example because its directory is deleted.
                 self.directories.remove(&event.wd());
             }
-            let name = event
-                .file_name()
-                .map(|name| OsStr::from_bytes(name.to_bytes()).to_owned());
-            changes.extend(self.directories.get(&event.wd()).copied().zip(name));
+            if let Some(&directory) = self.directories.get(&event.wd())
+                && let Some(name) = event.file_name()
+            {
+                changes.push(EntryKey::new(directory, OsStr::from_bytes(name.to_bytes())));
+            }
         }
     }
 }

@@ -1,27 +1,37 @@
 //! Takes a snapshot of a disk, and tears the image by such a snapshot.
 //!
+//! A snapshot has two versions of each file. The synced version comes from the image, without the
+//! syncs that are still unfinished. The written version comes from the real directory. The two are
+//! paired by inode, so that a renamed file is one file with two paths:
+//!
+//! ```text
+//! inode    image             real directory       the snapshot has
+//! 1        data = "old"      (deleted)            a file that exists only if the names are lost
+//! 2        new = "a"         data = "ab"          a file with an unsynced name and append
+//! 3        (unknown)         log = "x"            a file that exists only if the names are kept
+//! ```
+//!
 //! The peer may keep writing during a snapshot, but none of its syncs can complete. So a real disk
-//! could hold any version of a page that the snapshot reads.
+//! could hold any version of a page that the snapshot reads. Names and synchronous writes reach a
+//! real disk in their order, however, so they are read repeatedly until two readings agree.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::fs::Metadata;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
 use super::image::Image;
-use super::live;
-use super::mirror::CAPACITY;
-use super::names::Names;
+use super::live_tree::{self, Listing};
+use super::mirror::DISK_CAPACITY;
+use super::names::{DurableNames, InodeTree};
 use crate::crash::{
     Account, Attributes, Kind, Loss, Recipe, Reshaping, Snapshot, Version, Versions,
 };
 use crate::os::{Inode, InodeId};
 
 /// How often names or contents are read in the search for two equal readings.
-const ATTEMPTS: usize = 20;
-
-type Tree = BTreeMap<PathBuf, Inode>;
+const MAX_READINGS: usize = 20;
 
 pub(super) struct Capture {
     pub(super) snapshot: Snapshot,
@@ -32,131 +42,162 @@ pub(super) struct Capture {
     pub(super) is_consistent: bool,
 }
 
-struct Found {
+/// A file of a snapshot that is being taken.
+struct CapturedFile {
     inode: Inode,
-    /// The synced and the written version.
-    versions: [Version; 2],
+    synced: Version,
+    written: Version,
     reshaping: Option<Reshaping>,
 }
 
-/// Makes a seeded part of the unsynced changes durable. No process of the peer may be running.
+/// The files of a snapshot that is being taken, in the order of their first appearance.
+#[derive(Default)]
+struct CapturedFiles {
+    files: Vec<CapturedFile>,
+    indices: HashMap<InodeId, usize>,
+}
+
+impl CapturedFiles {
+    fn get_or_insert(&mut self, inode: Inode) -> &mut CapturedFile {
+        let index = *self.indices.entry(inode.id).or_insert(self.files.len());
+        if index == self.files.len() {
+            self.files.push(CapturedFile {
+                inode,
+                synced: Version::default(),
+                written: Version::default(),
+                reshaping: None,
+            });
+        }
+        &mut self.files[index]
+    }
+}
+
+/// Makes a seeded part of the unsynced changes durable, so that the next restore of the directory
+/// keeps that part. No process of the peer may be running.
 pub(super) fn tear(image: &mut Image, seed: u64) -> io::Result<Account> {
     let Capture {
         snapshot, inodes, ..
     } = capture(image)?;
     let losses = Recipe::Seeded(seed).losses(&snapshot);
+
     if !losses.contains(&Loss::Names) {
         image.commit(Image::sync_all_names)?;
     }
-    for (file, inode) in inodes
-        .iter()
-        .enumerate()
-        .filter(|(_, inode)| inode.kind.is_file())
-    {
-        image
-            .contents
-            .set(inode, Some(snapshot.content(file, &losses).into()));
+    for (file, inode) in inodes.iter().enumerate() {
+        if inode.kind.is_file() {
+            let content = snapshot.content_after(file, &losses);
+            image.contents.set(inode, Some(content.into()));
+        }
     }
+
     Ok(Account::new(&snapshot, &losses))
 }
 
+/// Takes a snapshot of the image and the real directory.
 pub(super) fn capture(image: &mut Image) -> io::Result<Capture> {
-    let durable = image.names.tree_before(image.journal.names());
-    // If the names never stand still, the snapshot lacks the unsynced ones. A half-seen rename
-    // could lose a synced file.
-    let current = stable_tree(&mut image.names, &durable)?.unwrap_or_else(|| durable.clone());
-    let (mut positions, mut files) = (HashMap::new(), Vec::new());
-    for (version, tree) in [durable, current].into_iter().enumerate() {
-        for (path, inode) in tree {
-            let position = *positions.entry(inode.id).or_insert(files.len());
-            if position == files.len() {
-                files.push(Found {
-                    inode,
-                    versions: Default::default(),
-                    reshaping: None,
-                });
-            }
-            files[position].versions[version]
-                .paths
-                .push(image.names.relative(&path));
-        }
-    }
+    let CapturedFiles { mut files, indices } = read_names(image)?;
     image
         .contents
-        .prune(|inode| positions.contains_key(&inode.id));
+        .prune_never_synced(|inode| indices.contains_key(&inode.id));
     let is_consistent = read_contents(image, &mut files)?;
-    let files = files.into_iter().map(
-        |Found {
-             inode,
-             versions: [synced, written],
-             reshaping,
-         }| {
-            let depth = written
-                .paths
-                .first()
-                .or(synced.paths.first())
-                .map_or(1, |path| path.components().count());
-            let attributes = attributes(&inode, &image.names.path, depth)?;
-            let mut versions = Versions::new(attributes, synced, written, reshaping);
-            versions.has_range_sync = image.range_synced.contains(&inode.birth);
-            versions.dropped_pages = image.contents.dropped_pages(inode.id);
-            Ok((versions, inode))
-        },
-    );
-    let (files, inodes) = files.collect::<io::Result<_>>()?;
+
+    let mut all_versions = Vec::new();
+    let mut inodes = Vec::new();
+    for file in files {
+        let attributes = read_attributes(&file, &image.names.root_path)?;
+        let mut versions = Versions::new(attributes, file.synced, file.written, file.reshaping);
+        versions.has_range_sync = image.range_synced.contains(&file.inode.birth_id);
+        versions.dropped_pages = image.contents.dropped_pages(file.inode.id);
+
+        all_versions.push(versions);
+        inodes.push(file.inode);
+    }
+
     Ok(Capture {
-        snapshot: Snapshot::new(files),
+        snapshot: Snapshot::new(all_versions),
         inodes,
         is_consistent,
     })
 }
 
-/// Returns whether the result is consistent.
-fn read_contents(image: &mut Image, files: &mut [Found]) -> io::Result<bool> {
-    let (mut replaced, written_through) =
-        (image.journal.durable_contents(), image.written_through());
-    let (may_have_moved, mut room) = (image.outside.may_have_moved_write_through(), CAPACITY);
-    let mut synchronous = Vec::new();
+/// Returns each inode that has a durable or a current name, with its paths but without content.
+fn read_names(image: &mut Image) -> io::Result<CapturedFiles> {
+    let durable = image.names.tree_before(image.journal.name_edits());
+    // If the names never stand still, the snapshot lacks the unsynced ones. A half-seen rename
+    // could lose a synced file.
+    let current = read_stable_tree(&mut image.names, &durable)?.unwrap_or_else(|| durable.clone());
+
+    let mut captured = CapturedFiles::default();
+    for (path, inode) in durable {
+        let file = captured.get_or_insert(inode);
+        file.synced.paths.push(image.names.relative_path(&path));
+    }
+    for (path, inode) in current {
+        let file = captured.get_or_insert(inode);
+        file.written.paths.push(image.names.relative_path(&path));
+    }
+    Ok(captured)
+}
+
+/// Fills in both contents of each regular file. Returns whether the result is consistent.
+fn read_contents(image: &mut Image, files: &mut [CapturedFile]) -> io::Result<bool> {
+    let mut before_unfinished_syncs = image.journal.durable_contents();
+    let known_write_through = image.write_through_files();
+    let may_have_moved_write_through = image.outside.may_have_moved_write_through();
+
+    let mut remaining_bytes = DISK_CAPACITY;
+    let mut write_through_files = Vec::new();
     for file in files.iter_mut().filter(|file| file.inode.kind.is_file()) {
-        let Found {
-            inode,
-            versions: [synced, written],
-            reshaping,
-        } = file;
-        let durable = replaced
-            .remove(&inode.id)
-            .unwrap_or_else(|| image.contents.last_sync(inode.id).cloned());
-        let reshaped = durable
+        let id = file.inode.id;
+        let durable = match before_unfinished_syncs.remove(&id) {
+            Some(durable) => durable,
+            None => image.contents.last_sync(id).cloned(),
+        };
+        let reshaping = durable
             .as_ref()
-            .and_then(|it| image.contents.reshaping(inode.id, it));
-        written.content = image.contents.written(inode, room)?;
-        room = room.saturating_sub(written.content.size());
-        if written_through.contains(&inode.birth) || (may_have_moved && durable.is_none()) {
-            synchronous.push(file);
-        } else if synced.paths.is_empty()
-            && !image.names.contains(inode.id)
-            && image.is_import(inode)?
-        {
-            synced.content = written.content.clone();
+            .and_then(|durable| image.contents.reshaping_since(id, durable));
+
+        file.written.content = image.contents.read_written(&file.inode, remaining_bytes)?;
+        remaining_bytes = remaining_bytes.saturating_sub(file.written.content.memory_size());
+
+        let may_be_write_through = known_write_through.contains(&file.inode.birth_id)
+            || (may_have_moved_write_through && durable.is_none());
+        let is_new_to_image = file.synced.paths.is_empty() && !image.names.contains(id);
+        if may_be_write_through {
+            write_through_files.push(file);
+        } else if is_new_to_image && image.is_import(&file.inode)? {
+            // The content of an import was durable before the file came into the directory.
+            file.synced.content = file.written.content.clone();
         } else {
-            (synced.content, *reshaping) = (durable.unwrap_or_default().content, reshaped);
+            file.synced.content = durable.unwrap_or_default().content;
+            file.reshaping = reshaping;
         }
     }
-    // Synchronous writes reach the disk in their order, so their files must not change while the
-    // snapshot is read.
-    for _ in 0..ATTEMPTS {
+
+    read_until_stable(image, &mut write_through_files)
+}
+
+/// Reads the write-through files again until none of them has changed, and makes their written
+/// content the synced one. Returns whether they have stopped changing.
+///
+/// Synchronous writes reach the disk in their order, so a snapshot must not have a later one
+/// without an earlier one.
+fn read_until_stable(image: &mut Image, files: &mut [&mut CapturedFile]) -> io::Result<bool> {
+    for _ in 0..MAX_READINGS {
         let mut is_stable = true;
-        for Found {
-            inode,
-            versions: [synced, written],
-            ..
-        } in &mut synchronous
-        {
-            let again = image.contents.written(inode, CAPACITY)?;
-            is_stable &= again.length() == written.content.length()
-                && again.changed_since(&written.content).is_empty();
-            (synced.content, written.content) = (again.clone(), again);
+        for file in files.iter_mut() {
+            let previous = &file.written.content;
+            let content = image.contents.read_written(&file.inode, DISK_CAPACITY)?;
+            if content.length() != previous.length()
+                || !content.pages_changed_since(previous).is_empty()
+            {
+                is_stable = false;
+            }
+
+            file.synced.content = content.clone();
+            file.written.content = content;
         }
+
         if is_stable {
             return Ok(true);
         }
@@ -164,105 +205,145 @@ fn read_contents(image: &mut Image, files: &mut [Found]) -> io::Result<bool> {
     Ok(false)
 }
 
-/// Lists the directory until two successive listings agree, and show no half of a rename.
-fn stable_tree(names: &mut Names, durable: &Tree) -> io::Result<Option<Tree>> {
-    let mut tree = None::<Tree>;
-    for _ in 0..ATTEMPTS {
-        let listing = live::walk(&names.path)?;
-        let ids = listing
-            .iter()
-            .map(|(path, metadata)| (path, InodeId::of(metadata)));
-        if tree
-            .as_ref()
-            .is_some_and(|tree| tree.iter().map(|(path, inode)| (path, inode.id)).eq(ids))
-            && is_whole(&listing, names, durable)?
+/// Lists the real directory until two successive listings agree, and show no half of a rename.
+/// Returns `None` if that does not happen.
+fn read_stable_tree(
+    names: &mut DurableNames,
+    durable: &InodeTree,
+) -> io::Result<Option<InodeTree>> {
+    let mut previous_tree = None;
+    for _ in 0..MAX_READINGS {
+        let listing = live_tree::walk(&names.root_path)?;
+        if let Some(tree) = &previous_tree
+            && has_same_entries(tree, &listing)
+            && is_complete(&listing, names, durable)?
         {
-            return Ok(tree);
+            return Ok(previous_tree);
         }
-        let opened =
-            listing.into_iter().map(
-                |(path, metadata)| match names.inode(InodeId::of(&metadata)) {
-                    Some(known) => Ok(Some((path, known))),
-                    None => Ok(Inode::at(&path)?.map(|inode| (path, inode))),
-                },
-            );
-        tree = opened.collect::<io::Result<_>>()?;
+        previous_tree = open_listing(listing, names)?;
     }
     Ok(None)
+}
+
+fn has_same_entries(tree: &InodeTree, listing: &Listing) -> bool {
+    let tree_entries = tree.iter().map(|(path, inode)| (path, inode.id));
+    let listed_entries = listing
+        .iter()
+        .map(|(path, metadata)| (path, InodeId::new(metadata)));
+    tree_entries.eq(listed_entries)
+}
+
+/// Opens the inode of each entry. Returns `None` if an entry has vanished since the listing.
+fn open_listing(listing: Listing, names: &DurableNames) -> io::Result<Option<InodeTree>> {
+    let mut entries = Vec::new();
+    for (path, metadata) in listing {
+        let inode = match names.shared_handle(InodeId::new(&metadata)) {
+            Some(known) => Some(known),
+            None => Inode::at(&path)?,
+        };
+        let Some(inode) = inode else {
+            return Ok(None);
+        };
+        entries.push((path, inode));
+    }
+
+    // Building a map from sorted entries is faster than inserting each of them.
+    Ok(Some(InodeTree::from_iter(entries)))
 }
 
 /// Whether a listing has each file that it should have, and none too often. A file that moves
 /// between two directories can be missing from any number of listings, or appear in both
 /// directories.
-fn is_whole(
-    listing: &BTreeMap<PathBuf, Metadata>,
-    names: &mut Names,
-    durable: &Tree,
+fn is_complete(
+    listing: &Listing,
+    names: &mut DurableNames,
+    durable: &InodeTree,
 ) -> io::Result<bool> {
-    let mut counts = HashMap::<_, u64>::new();
+    let mut name_counts: HashMap<InodeId, u64> = HashMap::new();
     for metadata in listing.values() {
-        let count = counts.entry(InodeId::of(metadata)).or_default();
+        let count = name_counts.entry(InodeId::new(metadata)).or_default();
         *count += 1;
-        if *count
-            > if metadata.is_dir() {
-                1
-            } else {
-                metadata.nlink()
-            }
-        {
+        if *count > max_name_count(metadata) {
             return Ok(false);
         }
     }
-    for missing in durable
-        .values()
-        .filter(|inode| !counts.contains_key(&inode.id))
-    {
-        if names.has_link_inside(missing)? {
+
+    for inode in durable.values() {
+        let is_listed = name_counts.contains_key(&inode.id);
+        if !is_listed && names.has_link_inside(inode)? {
             return Ok(false);
         }
     }
     Ok(true)
 }
 
-/// Returns the target that a symbolic link needs in a copy of the directory `root`: relative if it
-/// is inside `root`, and absolute if it is outside. `depth` is the number of components in the
-/// link's path below `root`.
-fn portable_target(target: PathBuf, root: &Path, depth: usize) -> PathBuf {
-    let mut rest = target
-        .components()
-        .filter(|part| *part != Component::CurDir)
-        .peekable();
-    let ups = std::iter::from_fn(|| rest.next_if_eq(&Component::ParentDir)).count();
-    let outside = ups
-        .checked_sub(depth)
-        .and_then(|above| root.ancestors().nth(above + 1));
-    let target = outside
-        .map(|start| start.join(PathBuf::from_iter(rest)))
-        .unwrap_or(target);
-    let up = Path::new(".").join("../".repeat(depth - 1));
-    target
-        .strip_prefix(root)
-        .map_or_else(|_| target.clone(), |rest| up.join(rest))
+/// Returns how often a correct listing can have an inode.
+fn max_name_count(metadata: &Metadata) -> u64 {
+    if metadata.is_dir() {
+        1
+    } else {
+        metadata.nlink()
+    }
 }
 
-/// `depth` is the number of components in the inode's path below `root`.
-fn attributes(inode: &Inode, root: &Path, depth: usize) -> io::Result<Attributes> {
-    let kind = match inode.kind {
-        kind if kind.is_file() => Kind::File,
-        kind if kind.is_dir() => Kind::Directory,
-        kind if kind.is_symlink() => {
-            Kind::Symlink(portable_target(inode.target()?, root, depth).into())
-        }
-        _ => Kind::Special,
+/// `root` is the path of the peer's directory.
+fn read_attributes(file: &CapturedFile, root: &Path) -> io::Result<Attributes> {
+    let inode = &file.inode;
+    let kind = if inode.kind.is_file() {
+        Kind::File
+    } else if inode.kind.is_dir() {
+        Kind::Directory
+    } else if inode.kind.is_symlink() {
+        let path = file.written.paths.first().or(file.synced.paths.first());
+        let depth = path.map_or(1, |path| path.components().count());
+        let target = portable_target(inode.symlink_target()?, root, depth);
+        Kind::Symlink(target.into())
+    } else {
+        Kind::Special
     };
-    let (metadata, extended) = (inode.metadata()?, inode.extended_attributes()?);
+
+    let metadata = inode.metadata()?;
     Ok(Attributes {
         kind,
         mode: metadata.mode(),
         user: metadata.uid(),
         group: metadata.gid(),
-        extended,
+        extended: inode.extended_attributes()?,
     })
+}
+
+/// Returns the target that a symbolic link needs in a copy of the directory `root`: relative if it
+/// is inside `root`, and absolute if it is outside. `depth` is the number of components in the
+/// link's path below `root`.
+fn portable_target(target: PathBuf, root: &Path, depth: usize) -> PathBuf {
+    let target = resolve_if_leaving_root(&target, root, depth).unwrap_or(target);
+
+    match target.strip_prefix(root) {
+        Ok(below_root) => {
+            let up_to_root = Path::new(".").join("../".repeat(depth - 1));
+            up_to_root.join(below_root)
+        }
+        Err(_) => target,
+    }
+}
+
+/// Makes the relative target of a symbolic link absolute, if it begins with enough `..` components
+/// to leave `root`.
+fn resolve_if_leaving_root(target: &Path, root: &Path, depth: usize) -> Option<PathBuf> {
+    let components = target
+        .components()
+        .filter(|component| *component != Component::CurDir);
+    let steps_up = components
+        .clone()
+        .take_while(|component| *component == Component::ParentDir)
+        .count();
+
+    // From the directory of the link, `depth - 1` steps lead to the root, and `depth` steps to the
+    // root's parent.
+    let steps_above_parent = steps_up.checked_sub(depth)?;
+    let start = root.ancestors().nth(steps_above_parent + 1)?;
+    let rest: PathBuf = components.skip(steps_up).collect();
+    Some(start.join(rest))
 }
 
 #[cfg(test)]

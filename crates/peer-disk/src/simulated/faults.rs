@@ -1,4 +1,4 @@
-//! The active faults of a disk.
+//! The active faults of a disk, and the events that report them to the disk's owner.
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -13,33 +13,39 @@ use crate::event::{Event, Observer};
 /// A limitation of the disk simulation. Each kind is noted at most once on the peer's console.
 #[derive(PartialEq, Eq, Hash)]
 pub(super) enum SimulationLimit {
+    /// After an error, the disk cannot tell what the peer has synced.
     LostTrack,
-    Rewrites,
-    Ring,
+    /// The disk cannot see that the peer writes a dropped page again with the same bytes.
+    UnseenRewrites,
+    /// The disk refuses io_uring.
+    IoUring,
+    /// The peer syncs a file outside its directory.
     SyncOutside,
+    /// The peer has a file with synchronous writes.
     WriteThrough,
 }
 
-/// Flags that other threads read or set without waiting for the controller thread.
+/// The state that other threads read or set without waiting for the controller thread.
 #[derive(Debug, Default)]
-pub(super) struct Switches {
+pub(super) struct SharedState {
     pub(super) is_full: AtomicBool,
     /// The number of received calls, other than writes, that the controller thread has not yet
     /// examined.
-    pub(super) backlog: AtomicUsize,
+    pub(super) unexamined_calls: AtomicUsize,
     /// True from a power cut until the next start. All syncs block while this is set, so a child
     /// process that briefly outlives the peer cannot make data durable.
-    pub(super) is_off: AtomicBool,
+    pub(super) is_power_off: AtomicBool,
     /// Whether a fault is holding or delaying a sync right now.
     pub(super) is_stalled: Arc<AtomicBool>,
 }
 
 pub(super) struct Faults {
     observer: Observer,
-    pub(super) switches: Arc<Switches>,
-    sync: Option<SyncFault>,
+    pub(super) shared: Arc<SharedState>,
+    /// The fault that the test has injected. See also [`Self::active_sync_fault`].
+    sync_fault: Option<SyncFault>,
     /// The seed with which power losses are torn.
-    tear: Option<u64>,
+    tear_seed: Option<u64>,
     noted_limits: HashSet<SimulationLimit>,
 }
 
@@ -47,9 +53,9 @@ impl Faults {
     pub(super) fn new(observer: Observer) -> Self {
         Self {
             observer,
-            switches: Arc::default(),
-            sync: None,
-            tear: None,
+            shared: Arc::default(),
+            sync_fault: None,
+            tear_seed: None,
             noted_limits: HashSet::new(),
         }
     }
@@ -58,88 +64,96 @@ impl Faults {
         (self.observer)(event);
     }
 
-    pub(super) fn sync(&self) -> Option<SyncFault> {
-        if self.switches.is_off.load(Ordering::Acquire) {
+    /// Returns the fault that applies to syncs now. While the power is off, all syncs are held.
+    pub(super) fn active_sync_fault(&self) -> Option<SyncFault> {
+        if self.is_power_off() {
             Some(SyncFault::Hold)
         } else {
-            self.sync
+            self.sync_fault
         }
     }
 
-    pub(super) fn set_sync(&mut self, fault: Option<SyncFault>) {
-        self.sync = fault;
+    pub(super) fn set_sync_fault(&mut self, fault: Option<SyncFault>) {
+        self.sync_fault = fault;
         self.report(Event::SyncFault(fault));
     }
 
+    /// Ends `SyncFault::Hold`, but no other fault.
     pub(super) fn end_hold(&mut self) {
-        if self.sync == Some(SyncFault::Hold) {
-            self.set_sync(None);
+        if self.sync_fault == Some(SyncFault::Hold) {
+            self.set_sync_fault(None);
         }
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.switches.is_full.load(Ordering::Acquire)
+        self.shared.is_full.load(Ordering::Acquire)
     }
 
     pub(super) fn set_full(&mut self, is_full: bool) {
         if is_full != self.is_full() {
             self.report(Event::Full(is_full));
-            self.switches.is_full.store(is_full, Ordering::Release);
+            self.shared.is_full.store(is_full, Ordering::Release);
         }
     }
 
-    pub(super) fn tear(&self) -> Option<u64> {
-        self.tear
+    pub(super) fn tear_seed(&self) -> Option<u64> {
+        self.tear_seed
     }
 
-    pub(super) fn set_tear(&mut self, seed: u64) {
-        self.tear = Some(seed);
+    pub(super) fn set_tear_seed(&mut self, seed: u64) {
+        self.tear_seed = Some(seed);
         self.report(Event::Tearing);
     }
 
+    /// Ends all faults.
     pub(super) fn heal(&mut self) {
-        self.tear = None;
+        self.tear_seed = None;
         self.heal_io();
     }
 
+    /// Ends the faults of syncs and writes. Power losses stay torn.
     pub(super) fn heal_io(&mut self) {
-        self.set_sync(None);
+        self.set_sync_fault(None);
         self.set_full(false);
     }
 
-    /// Reports a power loss. `outside` is a file that the peer has synced outside its directory.
-    pub(super) fn lost_power(&mut self, loss: &PowerLoss, outside: Option<PathBuf>) {
-        let (is_torn, has_torn) = (loss.seed().is_some(), loss.has_torn());
-        self.report(Event::PowerOff {
-            summary: loss.summary(),
-            is_torn,
-            has_torn,
-            had_files: loss.had_files(),
-        });
-        self.not_tested(loss.exempt(), outside);
-    }
-
-    /// Reports the files that cannot lose data.
-    pub(super) fn not_tested<'a>(
-        &mut self,
-        exempt: impl IntoIterator<Item = &'a PathBuf>,
-        outside: Option<PathBuf>,
-    ) {
-        let exempt = exempt.into_iter().cloned().map(Event::Exempt);
-        outside
-            .map(Event::SyncedOutside)
-            .into_iter()
-            .chain(exempt)
-            .for_each(&mut self.observer);
+    pub(super) fn is_power_off(&self) -> bool {
+        self.shared.is_power_off.load(Ordering::Acquire)
     }
 
     pub(super) fn power_on(&mut self) {
         self.report(Event::PowerOn);
-        self.switches.is_off.store(false, Ordering::Release);
+        self.shared.is_power_off.store(false, Ordering::Release);
     }
 
-    pub(super) fn note_limit_once(&mut self, remark: SimulationLimit, text: &str) {
-        if self.noted_limits.insert(remark) {
+    /// `synced_outside` is a file that the peer has synced outside its directory.
+    pub(super) fn report_power_loss(&mut self, loss: &PowerLoss, synced_outside: Option<PathBuf>) {
+        self.report(Event::PowerOff {
+            summary: loss.summary(),
+            is_torn: loss.seed().is_some(),
+            has_torn: loss.has_torn(),
+            had_files: loss.had_files(),
+        });
+        self.report_untested_files(loss.exempt(), synced_outside);
+    }
+
+    /// Reports the files that cannot lose data.
+    pub(super) fn report_untested_files<'a>(
+        &mut self,
+        exempt_paths: impl IntoIterator<Item = &'a PathBuf>,
+        synced_outside: Option<PathBuf>,
+    ) {
+        if let Some(path) = synced_outside {
+            self.report(Event::SyncedOutside(path));
+        }
+        for path in exempt_paths {
+            self.report(Event::Exempt(path.clone()));
+        }
+    }
+
+    pub(super) fn note_limit_once(&mut self, limit: SimulationLimit, text: &str) {
+        let is_new = self.noted_limits.insert(limit);
+        if is_new {
             self.report(Event::Note(text.to_owned()));
         }
     }

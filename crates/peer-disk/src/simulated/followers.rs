@@ -1,38 +1,61 @@
-//! Tells the followers of a disk about its syncs, and tracks the holds that they have taken.
+//! Notifies the followers of a disk of its syncs, and tracks the holds that they have taken.
 
 use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use crate::event::{Moment, SyncFollower, SyncHold, Wake};
+use crate::event::{Moment, SyncFollower, SyncHold, WakeDisk};
 
 /// A hold ends after this time, because the thread that is to drop it may be waiting for the node.
-const LONGEST: Duration = Duration::from_secs(5);
+const MAX_HOLD_TIME: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(super) struct Followers {
-    all: Vec<(SyncFollower, Wake)>,
-    holds: Vec<(Weak<SyncHold>, Instant)>,
+    followers: Vec<Follower>,
+    /// The holds that were offered to the followers, oldest first.
+    holds: Vec<OfferedHold>,
+}
+
+struct Follower {
+    callback: SyncFollower,
+    wake_disk: WakeDisk,
+}
+
+struct OfferedHold {
+    /// The hold is in effect while its follower keeps a strong reference.
+    hold: Weak<SyncHold>,
+    offered_at: Instant,
 }
 
 impl Followers {
-    pub(super) fn add(&mut self, follower: SyncFollower, wake: Wake) {
-        self.all.push((follower, wake));
+    pub(super) fn add(&mut self, callback: SyncFollower, wake_disk: WakeDisk) {
+        self.followers.push(Follower {
+            callback,
+            wake_disk,
+        });
     }
 
-    pub(super) fn tell(&mut self, path: &Path, moment: Moment) {
-        self.all.retain_mut(|(follower, wake)| {
-            let hold = Arc::new(SyncHold(Arc::clone(wake)));
-            self.holds.push((Arc::downgrade(&hold), Instant::now()));
-            follower(path, moment, &hold)
+    /// Calls each follower with a new hold, and removes the followers that return false.
+    pub(super) fn notify(&mut self, path: &Path, moment: Moment) {
+        self.followers.retain_mut(|follower| {
+            let hold = Arc::new(SyncHold {
+                wake_disk: Arc::clone(&follower.wake_disk),
+            });
+            self.holds.push(OfferedHold {
+                hold: Arc::downgrade(&hold),
+                offered_at: Instant::now(),
+            });
+            (follower.callback)(path, moment, &hold)
         });
     }
 
     /// Returns for how long the holds may still last. That is zero if there is none.
-    pub(super) fn held_for(&mut self) -> Duration {
-        self.holds.retain(|(hold, _)| hold.strong_count() > 0);
-        self.holds.last().map_or(Duration::ZERO, |(_, since)| {
-            LONGEST.saturating_sub(since.elapsed())
-        })
+    pub(super) fn remaining_hold_time(&mut self) -> Duration {
+        self.holds.retain(|offered| offered.hold.strong_count() > 0);
+
+        match self.holds.last() {
+            Some(newest) => MAX_HOLD_TIME.saturating_sub(newest.offered_at.elapsed()),
+            None => Duration::ZERO,
+        }
     }
 }

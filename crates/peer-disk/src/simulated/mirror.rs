@@ -4,37 +4,51 @@
 //! The disk does not see writes, but every ordinary write leaves its page in the page cache. So the
 //! mirror evicts the file from that cache now and then, and afterwards reads only the pages that
 //! have come back. Dirty flags could not tell this, because the kernel clears them whenever it
-//! writes pages back. At any sign that something else has emptied the cache, the mirror reads the
-//! whole file. But it misses an eviction of only a part of the file.
+//! writes pages back. In this picture of a file's pages, `#` is a page in the cache:
 //!
-//! `cachestat` reports the pages that are cached, and those that the kernel has reclaimed since.
-//! The filter reports the calls that bypass the cache or punch holes, and counters and witness
-//! pages reveal most other evictions. A missed eviction would blame the server for lost data, so
-//! `incremental_syncs` is not the default.
+//! ```text
+//! ################    each reading copies all pages, and finds most of them unchanged
+//! ....#...#...#...    the mirror evicts the file, and reads three witness pages back
+//! .#..#...#.#.#...    the node writes pages 1 and 10; the next reading copies five pages
+//! ......#.........    another process evicts the file, and the node writes page 6;
+//!                     the witnesses are gone, so the next reading copies all pages
+//! ```
+//!
+//! At any such sign that something else has emptied the cache, the mirror reads the whole file (see
+//! `eviction`). But it misses an eviction of only a part of the file. A missed eviction would blame
+//! the server for lost data, so `incremental_syncs` is not the default.
+//!
+//! An eviction costs real disk I/O. So the mirror counts the effort that its readings waste on
+//! unchanged pages, and evicts only when that waste has become large.
 
-use std::fs::File;
+mod eviction;
+mod page_copy;
+
+use std::fs::{File, Metadata};
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 
-use crate::crash::{Content, PAGE, PAGE_BYTES};
-use crate::os::{Inode, Mapping, PageCache, Tripwire, cache_purges, next_data};
+use self::eviction::{EndTripwire, Eviction, place_witnesses};
+pub(super) use self::page_copy::{DISK_CAPACITY, read_over};
+use self::page_copy::{clear_holes, copy_cached, copy_uncached, count_pages};
+use crate::crash::{Content, PAGE};
+use crate::os::{Inode, Mapping, PageCache, count_cache_purges};
 
-/// The maximum total size of the files on one disk, in bytes.
-pub(super) const CAPACITY: u64 = 2 << 30;
-/// The number of pages in one read from the page cache, and in one read from the real disk.
-const BLOCK: u64 = 16;
-const DIRECT_BLOCK: u64 = 1024;
-/// A block is read repeatedly until two reads agree, but at most this many times. A single read
-/// could race with a write and see a half-written sector, which a real disk never stores.
-const READS: usize = 8;
 /// A file with fewer pages is always read as a whole.
-const SMALL_FILE: u64 = 128;
+const MIN_INCREMENTAL_PAGES: u64 = 128;
+
 /// How many unchanged pages must have been read before an eviction is worth its disk I/O.
-const LEAST_WASTE: u64 = 4096;
+const MIN_WASTE_FOR_EVICTION: u64 = 4096;
+
+/// The waste must also reach this multiple of the cost of the last reading, because an eviction
+/// writes and reads the pages of that reading on the real disk.
+const MIN_READINGS_PER_EVICTION: u64 = 2;
+
+/// Each futile eviction doubles the waste that the next eviction needs, up to this many times.
+const MAX_BACKOFF_DOUBLINGS: u32 = 10;
+
 /// Finding one range of cached pages takes about as long as reading this many pages.
-const RANGE_COST: u64 = 8;
-const WITNESSES: u64 = 3;
+const COST_PER_RANGE: u64 = 8;
 
 #[derive(Default)]
 pub(super) struct Mirror {
@@ -51,131 +65,166 @@ pub(super) struct Mirror {
 
 /// How the node may have changed a file without leaving a page in the page cache.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Habits {
-    pub(super) bypasses_cache: bool,
-    pub(super) punches: bool,
+pub(super) struct UncachedChanges {
+    /// Any page may have changed, as with `O_DIRECT`. The mirror then does not use the cache.
+    pub(super) may_bypass_cache: bool,
+    /// Any page may have become a hole.
+    pub(super) may_punch_holes: bool,
 }
 
-/// The means to notice that something else has removed pages from the cache since the mirror's own
-/// eviction.
-struct Eviction {
-    purges: u64,
-    /// Pages that the mirror has put into the cache. They vanish if another process evicts the
-    /// file.
-    witnesses: Vec<u64>,
-    /// The number of the file's last page at the previous reading, and a tripwire in that page.
-    end: (u64, Tripwire),
-}
-
-impl Eviction {
-    /// Returns the pages that may have been written since the eviction, or `None` if these are
-    /// unknown. `data` has the pages that are no holes, at least from the previous last page on.
-    fn used_pages(
-        &mut self,
-        file: &File,
-        cache: PageCache<'_>,
-        data: &[Range<u64>],
-        last: u64,
-    ) -> Option<Vec<Range<u64>>> {
-        let (old_last, moved) = (self.end.0, (last != self.end.0).then(|| end_of(file, last)));
-        let mut used = cache.used(0..old_last).ok()?;
-        used.extend(
-            data.iter()
-                .filter(|range| range.end > old_last)
-                .map(|range| range.start.max(old_last)..range.end),
-        );
-        let is_intact = self.witnesses.iter().all(|page| cache.contains(*page))
-            && cache_purges() == Some(self.purges)
-            && !self.end.1.is_tripped();
-        if let Some(end) = moved {
-            self.end = end?;
-        }
-        is_intact.then_some(used)
-    }
-}
-
-fn end_of(file: &File, last: u64) -> Option<(u64, Tripwire)> {
-    Some((last, Tripwire::new(file, last * PAGE)?))
+/// What one reading of a file must copy.
+struct ReadPlan<'a> {
+    /// The pages that may have changed.
+    ranges: Vec<Range<u64>>,
+    /// `None` if the mirror does not use the page cache for this file.
+    cache: Option<PageCache<'a>>,
+    /// The eviction on which the plan relies. Without one, `ranges` has all pages except holes.
+    eviction: Option<Eviction>,
 }
 
 impl Mirror {
-    /// Returns the current content of the file. Fails if the copy would need more than `room`
-    /// bytes.
-    pub(super) fn read(&mut self, inode: &Inode, room: u64, habits: Habits) -> io::Result<Content> {
-        let (eviction, length, size) = (
-            self.eviction.take(),
-            self.content.length(),
-            self.content.size(),
-        );
-        let (file, metadata) = (inode.open_to_read()?, inode.metadata()?);
-        self.content.set_length(metadata.len());
-        self.content.modified = metadata.modified().ok();
-        let pages = metadata.len().div_ceil(PAGE);
-        // Only a punch or a truncation makes a hole of data, and the eviction's tripwire notices a
-        // truncation.
-        let first = eviction
-            .as_ref()
-            .filter(|_| !habits.punches)
-            .map_or(0, |it| it.end.0);
-        let data = clear_holes(&mut self.content, &file, first)?;
-        // The kernel caches pages in groups. A truncation or a new hole in a group can remove all
-        // of it from the cache.
-        let eviction = eviction.filter(|_| metadata.len() >= length && self.content.size() == size);
-        let cache = (!habits.bypasses_cache && pages >= SMALL_FILE)
-            .then(|| PageCache::of(&file))
-            .flatten();
-        let used = cache.zip(eviction).and_then(|(cache, mut it)| {
-            Some((it.used_pages(&file, cache, &data, pages - 1)?, Some(it)))
-        });
-        let (ranges, eviction) = match used {
-            Some(used) => used,
-            None if first == 0 => (data, None),
-            None => (clear_holes(&mut self.content, &file, 0)?, None),
+    /// Returns the current content of the file. Fails if the copy would need more than `max_bytes`
+    /// of memory.
+    pub(super) fn read(
+        &mut self,
+        inode: &Inode,
+        max_bytes: u64,
+        uncached: UncachedChanges,
+    ) -> io::Result<Content> {
+        // Without the eviction, the next call reads the whole file if this one fails.
+        let last_eviction = self.eviction.take();
+        let file = inode.open_to_read()?;
+        let metadata = inode.metadata()?;
+        let length = metadata.len();
+        let plan = self.plan_reading(&file, &metadata, last_eviction, uncached)?;
+
+        // A new eviction must also notice a purge of the cache during this reading.
+        let purge_count = match (&plan.eviction, plan.cache) {
+            (Some(eviction), _) => Some(eviction.purge_count),
+            (None, Some(_)) => count_cache_purges(),
+            (None, None) => None,
         };
-        let purges =
-            cache.and_then(|_| eviction.as_ref().map(|it| it.purges).or_else(cache_purges));
-        // Read-ahead would bring more evicted pages back with each call.
-        let mapping = eviction
-            .as_ref()
-            .and_then(|_| Mapping::new(&file, metadata.len()));
-        let changed = read_cached(&mut self.content, &file, mapping, &ranges, room)?;
+
+        // A mapping avoids read-ahead, which would bring more evicted pages back with each call.
+        let mapping = if plan.eviction.is_some() {
+            Mapping::new(&file, length)
+        } else {
+            None
+        };
+        let changed_pages =
+            copy_cached(&mut self.content, &file, mapping, &plan.ranges, max_bytes)?;
+
         // Another thread may have truncated the file meanwhile.
-        self.content
-            .set_length(metadata.len().min(inode.metadata()?.len()));
+        let length_now = inode.metadata()?.len();
+        self.content.set_length(length.min(length_now));
+
+        // The result is taken here, because an eviction copies the writes since this reading, too.
         let current = self.content.clone();
-        self.eviction = eviction;
-        if let Some((cache, purges)) = cache.zip(purges)
-            && self.add_waste(&ranges, changed)
+        self.eviction = plan.eviction;
+
+        if let Some(cache) = plan.cache
+            && let Some(purge_count) = purge_count
         {
-            // After a failure, the next call reads the whole file.
-            let end = end_of(&file, pages - 1);
-            // The new tripwire knows nothing of a truncation during this reading.
-            let end = end.filter(|_| {
-                !self
-                    .eviction
-                    .as_ref()
-                    .is_some_and(|old| old.end.1.is_tripped())
-            });
-            let witnesses = self.evict(inode, cache, ranges).ok();
-            self.eviction = end.zip(witnesses).map(|(end, witnesses)| Eviction {
-                purges,
-                witnesses,
-                end,
-            });
+            let cost = count_pages(&plan.ranges) + plan.ranges.len() as u64 * COST_PER_RANGE;
+            self.waste += cost.saturating_sub(changed_pages);
+
+            if self.is_eviction_due(cost) {
+                let end = self.place_end_tripwire(&file, length);
+                let witnesses = self.evict(inode, cache, plan.ranges);
+                self.eviction = match (end, witnesses) {
+                    (Some(end), Ok(witnesses)) => Some(Eviction {
+                        purge_count,
+                        witnesses,
+                        end,
+                    }),
+                    // After a failure, the next call reads the whole file.
+                    _ => None,
+                };
+            }
         }
         Ok(current)
     }
 
     /// Makes the next call of `read` read the whole file.
-    pub(super) fn distrust(&mut self) {
+    pub(super) fn read_whole_next_time(&mut self) {
         self.eviction = None;
     }
 
-    /// Counts the unchanged pages of one reading. Returns whether an eviction is due.
-    fn add_waste(&mut self, ranges: &[Range<u64>], changed: u64) -> bool {
-        let cost = total(ranges) + ranges.len() as u64 * RANGE_COST;
-        self.waste += cost.saturating_sub(changed);
-        self.waste >= LEAST_WASTE.max(2 * cost) << self.futile_evictions.min(10)
+    /// Gives the copy the length, the modification time and the holes of the file, and decides
+    /// which pages must be read.
+    fn plan_reading<'a>(
+        &mut self,
+        file: &'a File,
+        metadata: &Metadata,
+        mut eviction: Option<Eviction>,
+        uncached: UncachedChanges,
+    ) -> io::Result<ReadPlan<'a>> {
+        let old_length = self.content.length();
+        let old_memory_size = self.content.memory_size();
+        self.content.set_length(metadata.len());
+        self.content.modified = metadata.modified().ok();
+
+        // Only a punch or a truncation makes a hole of data, and the eviction's tripwire notices a
+        // truncation. So without punches, the search for holes can begin at that tripwire.
+        let first_searched_page = match &eviction {
+            Some(eviction) if !uncached.may_punch_holes => eviction.end.page,
+            _ => 0,
+        };
+        let mut data_ranges = clear_holes(&mut self.content, file, first_searched_page)?;
+
+        // The kernel caches pages in groups. A truncation or a new hole in a group can remove all
+        // of it from the cache.
+        if metadata.len() < old_length || self.content.memory_size() != old_memory_size {
+            eviction = None;
+        }
+
+        let page_count = metadata.len().div_ceil(PAGE);
+        let cache = if uncached.may_bypass_cache || page_count < MIN_INCREMENTAL_PAGES {
+            None
+        } else {
+            PageCache::new(file)
+        };
+
+        if let Some((known_cache, mut eviction)) = cache.zip(eviction) {
+            let last_page = page_count - 1;
+            let used = eviction.find_used_pages(file, known_cache, &data_ranges, last_page);
+            if let Some(ranges) = used {
+                return Ok(ReadPlan {
+                    ranges,
+                    cache,
+                    eviction: Some(eviction),
+                });
+            }
+        }
+
+        // The whole file must be read, so all of its holes must be known.
+        if first_searched_page > 0 {
+            data_ranges = clear_holes(&mut self.content, file, 0)?;
+        }
+        Ok(ReadPlan {
+            ranges: data_ranges,
+            cache,
+            eviction: None,
+        })
+    }
+
+    /// `reading_cost` is the effort of the last reading, in pages.
+    fn is_eviction_due(&self, reading_cost: u64) -> bool {
+        let min_waste = MIN_WASTE_FOR_EVICTION.max(MIN_READINGS_PER_EVICTION * reading_cost);
+        let doublings = self.futile_evictions.min(MAX_BACKOFF_DOUBLINGS);
+        self.waste >= (min_waste << doublings)
+    }
+
+    /// Returns the tripwire for a new eviction of a file with this length. Returns `None` if the
+    /// file was truncated during the reading, which the new tripwire would not show.
+    fn place_end_tripwire(&self, file: &File, length: u64) -> Option<EndTripwire> {
+        let last_page = length.div_ceil(PAGE) - 1;
+        let end = EndTripwire::new(file, last_page)?;
+
+        match &self.eviction {
+            Some(old) if old.end.is_tripped() => None,
+            _ => Some(end),
+        }
     }
 
     /// Removes `ranges` from the page cache. Returns the new witnesses.
@@ -185,121 +234,42 @@ impl Mirror {
         cache: PageCache<'_>,
         mut ranges: Vec<Range<u64>>,
     ) -> io::Result<Vec<u64>> {
-        (self.waste, self.futile_evictions) = (0, self.futile_evictions + 1);
+        self.waste = 0;
+        // The eviction counts as futile until it has proved useful.
+        self.futile_evictions += 1;
+
         // A partial last page must stay. An append may have added bytes to it that lie beyond the
         // copy.
         let whole_pages = self.content.length() / PAGE;
-        ranges
-            .iter_mut()
-            .for_each(|range| range.end = range.end.min(whole_pages).max(range.start));
-        let direct = inode.open_to_read_uncached()?;
+        for range in &mut ranges {
+            range.end = range.end.min(whole_pages).max(range.start);
+        }
+
+        let uncached_file = inode.open_to_read_uncached()?;
         cache.evict(&ranges)?;
         // The node may have written to these pages since they were read, and the eviction has
         // erased the sign of that.
-        let mut buffer = vec![0; (DIRECT_BLOCK.min(total(&ranges)) as usize + 1) * PAGE_BYTES];
-        let aligned = buffer.as_ptr().addr().wrapping_neg() % PAGE_BYTES;
-        for block in blocks(&ranges, DIRECT_BLOCK) {
-            let bytes = &mut buffer[aligned..][..size(&block)];
-            direct.read_exact_at(bytes, block.start * PAGE)?;
-            store(&mut self.content, block.start, bytes);
-        }
-        if self.eviction.is_some() && total(&cache.used(0..whole_pages)?) <= total(&ranges) / 2 {
-            self.futile_evictions = 0;
-        }
-        let file = inode.open_to_read()?;
-        let witnesses = (1..=WITNESSES).map(|nth| whole_pages * nth / (WITNESSES + 1));
-        witnesses
-            .map(|page| file.read_exact_at(&mut [0], page * PAGE).map(|()| page))
-            .collect()
-    }
-}
+        copy_uncached(&mut self.content, &uncached_file, &ranges)?;
 
-/// Returns the bytes of a file up to the length of `older`. The result shares its unchanged pages
-/// with `older`.
-pub(super) fn read_over(older: &Content, inode: &Inode) -> io::Result<Content> {
-    let (mut content, file) = (older.clone(), inode.open_to_read()?);
-    content.set_length(older.length().min(inode.metadata()?.len()));
-    let data = clear_holes(&mut content, &file, 0)?;
-    read_cached(&mut content, &file, None, &data, CAPACITY)?;
-    Ok(content)
-}
-
-/// Clears the pages from `first` on that are holes in the file. Returns the other pages from there
-/// on.
-fn clear_holes(content: &mut Content, file: &File, first: u64) -> io::Result<Vec<Range<u64>>> {
-    let (mut data, mut next) = (Vec::new(), first);
-    while let Some(bytes) =
-        next_data(file, next * PAGE)?.filter(|bytes| bytes.start < content.length())
-    {
-        content.clear(next..bytes.start / PAGE);
-        next = bytes.end.min(content.length()).div_ceil(PAGE);
-        data.push(bytes.start / PAGE..next);
-    }
-    content.clear(next..u64::MAX);
-    Ok(data)
-}
-
-/// Copies ranges of pages. Returns how many pages have changed.
-fn read_cached(
-    content: &mut Content,
-    file: &File,
-    mapping: Option<Mapping>,
-    ranges: &[Range<u64>],
-    room: u64,
-) -> io::Result<u64> {
-    let (mut buffer, mut changed) = (vec![0; BLOCK as usize * PAGE_BYTES], 0);
-    for block in blocks(ranges, BLOCK) {
-        let (bytes, offset) = (&mut buffer[..size(&block)], block.start * PAGE);
-        for _ in 0..READS {
-            // After a concurrent truncation the read is short. The copy keeps its other bytes until
-            // it gets the new length.
-            let mapped = mapping
-                .as_ref()
-                .and_then(|mapping| mapping.read_at(bytes, offset));
-            let length = mapped.map_or_else(|| file.read_at(bytes, offset), Ok)?;
-            match store(content, block.start, &bytes[..length]) {
-                0 => break,
-                count => changed += count,
+        // The eviction was useful if it followed a partial reading, and has freed at least half of
+        // the pages of that reading.
+        if self.eviction.is_some() {
+            let remaining = cache.used_ranges(0..whole_pages)?;
+            if count_pages(&remaining) <= count_pages(&ranges) / 2 {
+                self.futile_evictions = 0;
             }
         }
-        if content.size() > room {
-            return Err(io::Error::other(format!(
-                "the node's files exceed {} GiB",
-                CAPACITY >> 30
-            )));
-        }
+
+        place_witnesses(inode, whole_pages)
     }
-    Ok(changed)
-}
-
-/// Returns how many pages have changed.
-fn store(content: &mut Content, first: u64, bytes: &[u8]) -> u64 {
-    (first..)
-        .zip(bytes.chunks(PAGE_BYTES))
-        .map(|(page, bytes)| u64::from(content.write(page, bytes)))
-        .sum()
-}
-
-fn size(pages: &Range<u64>) -> usize {
-    (pages.end - pages.start) as usize * PAGE_BYTES
-}
-
-fn blocks(ranges: &[Range<u64>], size: u64) -> impl Iterator<Item = Range<u64>> {
-    ranges.iter().flat_map(move |range| {
-        range
-            .clone()
-            .step_by(size as usize)
-            .map(move |at| at..range.end.min(at + size))
-    })
-}
-
-fn total(ranges: &[Range<u64>]) -> u64 {
-    ranges.iter().map(|range| range.end - range.start).sum()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::FileExt;
+
     use super::*;
+    use crate::crash::PAGE_BYTES;
 
     /// Each round fills one hole of a sparse file. `waste` counts the pages and the ranges that a
     /// reading has visited.
@@ -311,26 +281,25 @@ mod tests {
         let file = File::create_new(&path).unwrap();
         let inode = Inode::at(&path).unwrap().unwrap();
         std::fs::remove_file(&path).unwrap();
-        (0..=1000).for_each(|nth| file.write_all_at(&[1; PAGE_BYTES], 4 * nth * PAGE).unwrap());
-        let (mut mirror, mut least) = (Mirror::default(), u64::MAX);
+        for nth in 0..=1000 {
+            file.write_all_at(&[1; PAGE_BYTES], 4 * nth * PAGE).unwrap();
+        }
+
+        let mut mirror = Mirror::default();
+        let mut least = u64::MAX;
         for page in (0..40).map(|nth| 100 * nth + 2) {
             file.write_all_at(&[2], page * PAGE).unwrap();
-            let before = mirror.waste;
-            assert_eq!(
-                mirror
-                    .read(&inode, CAPACITY, Habits::default())
-                    .unwrap()
-                    .page(page)[0],
-                2
-            );
-            least = least.min(
-                mirror
-                    .waste
-                    .checked_sub(before)
-                    .filter(|effort| *effort > 0)
-                    .unwrap_or(u64::MAX),
-            );
+            let waste_before = mirror.waste;
+            let content = mirror
+                .read(&inode, DISK_CAPACITY, UncachedChanges::default())
+                .unwrap();
+            assert_eq!(content.padded_page(page)[0], 2);
+
+            // An eviction resets the waste, so its round shows no effort.
+            if mirror.waste > waste_before {
+                least = least.min(mirror.waste - waste_before);
+            }
         }
-        assert_eq!(least < 1000, PageCache::of(&file).is_some(), "{least}");
+        assert_eq!(least < 1000, PageCache::new(&file).is_some(), "{least}");
     }
 }
