@@ -1,5 +1,5 @@
-//! The events that a disk sends to its owner, who turns them into the warnings and the timeline of a
-//! report.
+//! The events that a disk sends to its owner, who turns them into the warnings and the timeline of
+//! a report.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -25,8 +25,8 @@
 //! | `device` | the handle, which passes system calls and requests to the controller |
 //! | `controller`, `queue`, `faults`, `followers` | when a system call is answered, and how |
 //! | `image`, `journal`, `outside` | what a sync makes durable |
-//! | `names`, `finder`, `index`, `live_tree` | the durable names, and the search for the real ones |
-//! | `contents`, `mirror` | the durable bytes, and the reading of the real ones |
+//! | `names`, `finder`, `index`, `live_tree` | the durable names, and finding the real ones |
+//! | `contents`, `mirror` | the durable bytes, and reading the real ones |
 //! | `capture`, `recorder` | snapshots, for torn power losses and explorations |
 //! | `restore` | the power loss |
 

@@ -1,13 +1,13 @@
 //! A disk at one moment, and the rules for what a power loss can leave of it.
 //!
-//! A power loss decides independently about each of these unsynced changes:
+//! A power loss keeps or loses each of these unsynced changes, independently of the others:
 //!
-//! | change | if it is lost |
-//! |---|---|
-//! | the names of all files together | Every file has its synced paths. |
-//! | a [`Reshaping`](super::Reshaping) | The file has its synced content. Its other losses do not matter. |
-//! | the length of a file | The file has its synced length, or ends at a page boundary in an append. |
-//! | a page | The page has its synced bytes, or zeros if it was never synced. |
+//! - **The names of all files together.** If they are lost, every file has its synced paths.
+//! - **The reshaping of a file**, such as a truncation to length 0. If it is lost, the file has its
+//!   synced content, and its other losses do not matter.
+//! - **The length of a file.** If it is lost, the file has its synced length, or ends at a page
+//!   boundary within its append.
+//! - **A page.** If it is lost, it has its synced bytes, or zeros if it was never synced.
 //!
 //! To build the content of a file, a snapshot begins with the synced content, sets the length that
 //! the losses give it, and then copies each unsynced page that is not lost. In this example, a

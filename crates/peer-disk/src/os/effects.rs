@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! fsync(fd)                                  Sync
-//! openat(.., O_WRONLY | O_CREAT | O_SYNC)    CreateWriteThrough, or WriteThrough if the file exists
+//! openat(.., O_WRONLY | O_CREAT | O_SYNC)    CreateWriteThrough, or WriteThrough if it exists
 //! pwritev2(.., RWF_SYNC) beyond the end      Allocate, WriteThrough, Sync
 //! fallocate(fd, FALLOC_FL_COLLAPSE_RANGE)    BypassCache, Shift
 //! ```

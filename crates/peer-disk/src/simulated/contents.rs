@@ -1,15 +1,15 @@
 //! The synced content of each file, and the pages that failed syncs have dropped.
 //!
 //! After a write error, Linux marks the unsaved pages as clean. The node still reads its new bytes
-//! from the page cache, but no later sync saves them. Such a page is *dropped* until the node writes
-//! it again:
+//! from the page cache, but no later sync saves them. Such a page is *dropped* until the node
+//! writes it again:
 //!
 //! ```text
 //!                                      real file    synced    dropped pages
 //!                                      A B          A B
 //! the node writes both pages           X Y          A B
 //! a sync fails, and drops its pages    X Y          A B       0, 1
-//! the node writes page 1 again         X Z          A B       0, 1
+//! the node writes page 1 again         X Z          A B       0
 //! a sync succeeds                      X Z          A Z       0
 //! ```
 

@@ -215,7 +215,8 @@ impl Image {
         // Not all file systems record the time of creation.
         let created = metadata.created().or_else(|_| metadata.modified())?;
 
-        // A file that an earlier process has left in the directory is old, too, but may be unsynced.
+        // A file that an earlier process has left in the directory is also old, but may be
+        // unsynced.
         let is_left_by_peer = self.stamps_at_exit.contains_key(&inode.birth_id);
         let is_old = created <= self.synced_before && !is_left_by_peer;
         if is_old || self.outside.is_synced(inode, created) {

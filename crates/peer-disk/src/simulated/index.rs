@@ -136,7 +136,8 @@ impl NameIndex {
         if let Some(old_id) = old_id {
             self.remove_link(&entry, old_id)?;
         }
-        // `remove_link` removes deleted directories, and each link needs its directory in the index.
+        // `remove_link` removes deleted directories from the index. A link is recorded only if its
+        // directory is still there.
         if !self.directories.contains_key(&entry.directory) {
             return Ok(None);
         }

@@ -9,7 +9,8 @@
 //! ```text
 //! ################    each reading copies all pages, and finds most of them unchanged
 //! ....#...#...#...    the mirror evicts the file, and reads three witness pages back
-//! .#..#...#.#.#...    the node writes pages 1 and 10; the next reading copies five pages
+//! .#..#...#.#.#...    the node writes pages 1 and 10; the next reading copies only
+//!                     the cached pages and the last page
 //! ......#.........    another process evicts the file, and the node writes page 6;
 //!                     the witnesses are gone, so the next reading copies all pages
 //! ```
@@ -40,8 +41,8 @@ const MIN_INCREMENTAL_PAGES: u64 = 128;
 /// How many unchanged pages must have been read before an eviction is worth its disk I/O.
 const MIN_WASTE_FOR_EVICTION: u64 = 4096;
 
-/// The waste must also reach this multiple of the cost of the last reading, because an eviction
-/// writes and reads the pages of that reading on the real disk.
+/// An eviction copies the pages of the last reading once more, from the real disk. So the waste
+/// must also reach this multiple of the cost of that reading.
 const MIN_READINGS_PER_EVICTION: u64 = 2;
 
 /// Each futile eviction doubles the waste that the next eviction needs, up to this many times.

@@ -41,8 +41,8 @@ struct Survivor<'a> {
     inode: &'a Inode,
     /// The file's paths in the image. The list is sorted, and not empty.
     durable_paths: Vec<&'a Path>,
-    /// The file's paths in the real directory. The list is sorted, and empty if the peer has deleted
-    /// the file or moved it away.
+    /// The file's paths in the real directory. The list is sorted, and empty if the peer has
+    /// deleted the file or moved it away.
     current_paths: Vec<&'a Path>,
 }
 

@@ -49,7 +49,8 @@ impl Controller {
                 return Ok(());
             }
 
-            // Each effect is located, so that a sync outside the directory is always noted.
+            // Locate even the later syncs of a call, because that notes those outside the
+            // directory.
             let synced_path = self.locate_sync(effect)?;
             first_synced_path = first_synced_path.or(synced_path);
         }

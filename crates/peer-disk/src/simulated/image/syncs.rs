@@ -19,8 +19,9 @@ use crate::simulated::live_tree;
 const MAX_DELETED_BYTES: u64 = 256 << 20;
 const MAX_DELETED_FILES: usize = 1000;
 
-/// A search for deleted files inspects every file. So the next search waits until the contents have
-/// grown or shrunk by one part in this many of a limit, or of the number of files if that is larger.
+/// A search for deleted files inspects every file, so it is not made at each sync. The next one
+/// waits until the contents have grown or shrunk by a limit divided by this number. For an image
+/// with more files than the limit, the number of its files takes the place of that limit.
 const SEARCH_INTERVAL_DIVISOR: usize = 4;
 
 /// How much a sync covers.

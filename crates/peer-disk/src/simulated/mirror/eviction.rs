@@ -5,11 +5,11 @@
 //! seccomp filter reports the node's own calls that bypass the cache or punch holes. Three guards
 //! reveal most other removals:
 //!
-//! | guard | what it notices |
-//! |---|---|
-//! | the kernel's counters of purges | `drop_caches`, and forgotten records of reclaimed pages |
-//! | *witnesses*, which are pages that the mirror has put into the cache | an eviction of the whole file by another process |
-//! | a tripwire in the last page | a truncation |
+//! - The kernel's counters of *purges* reveal `drop_caches`, and forgotten records of reclaimed
+//!   pages.
+//! - *Witnesses* are pages that the mirror has put into the cache. They reveal an eviction of the
+//!   whole file by another process.
+//! - A tripwire in the last page reveals a truncation.
 
 use std::fs::File;
 use std::io;
