@@ -6,7 +6,7 @@
 pub(crate) mod announcements;
 pub(crate) mod ending;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
-pub(crate) mod fault_allowances;
+pub mod fault_allowances;
 pub mod fault_band;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod incident;

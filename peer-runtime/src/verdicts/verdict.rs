@@ -316,6 +316,11 @@ pub(crate) fn judge(
     }
 }
 
+/// Judges a warning that no scope has recorded, such as one about all rounds of a campaign.
+pub fn judge_warning_of_test(kind: Warning, policy: IncidentPolicy) -> IncidentJudgement {
+    judge_warning(WarningReason::Other(kind), VerdictContext::Test, policy)
+}
+
 /// Decides whether a warning is silent, is printed, or fails the test.
 fn judge_warning(
     reason: WarningReason,

@@ -7,6 +7,8 @@ use std::ffi::c_void;
 use std::fs::File;
 use std::os::fd::AsRawFd;
 
+use peer_base::os::read_memory;
+
 /// A read-only mapping of a file.
 pub(crate) struct Mapping {
     start: *mut c_void,
@@ -45,20 +47,10 @@ impl Mapping {
         let bytes_until_end = self.length.checked_sub(offset as usize)?;
         let count = buffer.len().min(bytes_until_end);
 
-        let to = libc::iovec {
-            iov_base: buffer.as_mut_ptr().cast(),
-            iov_len: count,
-        };
-        let from = libc::iovec {
-            iov_base: self.start.wrapping_byte_add(offset as usize),
-            iov_len: count,
-        };
-        // SAFETY: `buffer` has room for `count` bytes. The kernel does the copy, so a truncation
-        // causes no SIGBUS.
-        let read = unsafe {
-            libc::process_vm_readv(libc::getpid(), &raw const to, 1, &raw const from, 1, 0)
-        };
-        (read == count.cast_signed()).then_some(count)
+        // The kernel does the copy, so a truncation causes no SIGBUS.
+        let address = self.start.addr() as u64 + offset;
+        let read = read_memory(std::process::id(), address, &mut buffer[..count]).ok()?;
+        (read == count).then_some(count)
     }
 }
 

@@ -9,6 +9,8 @@ use std::os::fd::AsRawFd;
 use std::ptr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use peer_base::os::{read_memory, write_memory};
+
 /// Arbitrary bytes, which no page of a file is expected to begin with.
 const MARKER: [u8; 16] = 0x9c1e_57a3_d2b8_406f_e4a7_3b90_15cd_86f2_u128.to_le_bytes();
 
@@ -60,39 +62,17 @@ impl Tripwire {
     /// Makes the kernel copy the page, and puts the marker into that copy. Returns whether that has
     /// worked.
     fn write_marker(&self) -> bool {
-        let mut marker = MARKER;
-        let from = buffer_iovec(&mut marker);
-        let to = self.mapping_iovec();
-        // SAFETY: the call changes only the mapping, which this value owns.
-        let written = unsafe {
-            libc::process_vm_writev(libc::getpid(), &raw const from, 1, &raw const to, 1, 0)
-        };
-        written == MARKER.len().cast_signed()
+        // SAFETY: the destination is the mapping, into which no reference points.
+        let written = unsafe { write_memory(std::process::id(), self.address as u64, &MARKER) };
+        written.is_ok_and(|count| count == MARKER.len())
     }
 
     /// Whether the file has been truncated to the tripwire's offset or below.
     pub(crate) fn is_tripped(&self) -> bool {
         let mut found = [0; MARKER.len()];
-        let to = buffer_iovec(&mut found);
-        let from = self.mapping_iovec();
-        // SAFETY: the kernel writes only into `found`. It writes nothing if the page is beyond the
-        // end of the file.
-        unsafe { libc::process_vm_readv(libc::getpid(), &raw const to, 1, &raw const from, 1, 0) };
+        // The read fails if the page is beyond the end of the file, which leaves `found` at zero.
+        let _ = read_memory(std::process::id(), self.address as u64, &mut found);
         found != MARKER
-    }
-
-    fn mapping_iovec(&self) -> libc::iovec {
-        libc::iovec {
-            iov_base: ptr::without_provenance_mut(self.address),
-            iov_len: MARKER.len(),
-        }
-    }
-}
-
-fn buffer_iovec(buffer: &mut [u8]) -> libc::iovec {
-    libc::iovec {
-        iov_base: buffer.as_mut_ptr().cast(),
-        iov_len: buffer.len(),
     }
 }
 

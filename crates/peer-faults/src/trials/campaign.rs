@@ -38,6 +38,7 @@ use peer_report::campaign::{Campaign, State};
 use peer_report::problem::Problem;
 use peer_report::verdict::{ShouldPanic, TestVerdict};
 use peer_runtime::verdicts::pending_warning::WarningMessage;
+use peer_runtime::verdicts::verdict::{IncidentJudgement, judge_warning_of_test};
 use peer_runtime::verdicts::warning::{IncidentPolicy, Warning};
 
 use super::attempt::finish_attempt;
@@ -134,29 +135,15 @@ struct CampaignWarnings {
 }
 
 impl CampaignWarnings {
-    fn add(&mut self, line: String, effect: WarningEffect) {
-        if effect != WarningEffect::Ignored {
-            self.lines.push(line);
+    fn add(&mut self, line: String, judgement: IncidentJudgement) {
+        match judgement {
+            IncidentJudgement::Expected => {}
+            IncidentJudgement::Warns(_) => self.lines.push(line),
+            IncidentJudgement::Fails(_) => {
+                self.lines.push(line);
+                self.fails_test = true;
+            }
         }
-        self.fails_test |= effect == WarningEffect::FailsTest;
-    }
-}
-
-#[derive(Clone, Copy, PartialEq)]
-enum WarningEffect {
-    Ignored,
-    Printed,
-    FailsTest,
-}
-
-/// Applies the test's `allow` and `strict` to a warning about the campaign as a whole.
-fn judge_warning(kind: Warning, policy: IncidentPolicy) -> WarningEffect {
-    if policy.allows(kind) {
-        WarningEffect::Ignored
-    } else if policy.is_strict {
-        WarningEffect::FailsTest
-    } else {
-        WarningEffect::Printed
     }
 }
 
@@ -291,8 +278,8 @@ impl CampaignRunner<'_> {
         self.record_round(run, FIRST_ROUND);
 
         for message in self.untested() {
-            let effect = judge_warning(Warning::for_message(&message), facts.policy);
-            if effect != WarningEffect::Ignored
+            let judgement = judge_warning_of_test(Warning::for_message(&message), facts.policy);
+            if judgement != IncidentJudgement::Expected
                 && let WarningMessage::TriggerNotFired(fault) = message
             {
                 self.context().send_note(RunNote::Campaign(format!(
@@ -564,7 +551,7 @@ impl CampaignRunner<'_> {
         for message in self.untested() {
             let kind = Warning::for_message(&message);
             let line = format!("warning ({kind}): {message}");
-            warnings.add(line, judge_warning(kind, first_round.policy));
+            warnings.add(line, judge_warning_of_test(kind, first_round.policy));
         }
 
         let got_no_further_slots = self.time_left().is_zero()
@@ -574,8 +561,8 @@ impl CampaignRunner<'_> {
         if got_no_further_slots {
             let line = "the campaign had only one round, because other tests held the node slots; \
                         raise PEER_JOBS";
-            let effect = judge_warning(Warning::Fault, first_round.policy);
-            warnings.add(line.to_owned(), effect);
+            let judgement = judge_warning_of_test(Warning::Fault, first_round.policy);
+            warnings.add(line.to_owned(), judgement);
         }
         warnings
     }

@@ -9,7 +9,6 @@
 //! at the healing            the allowance ends, and the node is restarted if it is down
 //! ```
 
-use std::any::Any;
 use std::cell::RefCell;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +19,7 @@ use peer_base::util::timeouts::{self, Deadline};
 use peer_node::diag::error::{DetailedKind, Error};
 use peer_runtime::control::peer::Peer;
 use peer_runtime::state::incarnation::Incarnation;
+use peer_runtime::verdicts::fault_allowances::AllowanceGuard;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
 
 use super::{Impact, Injector, run_concurrently};
@@ -31,9 +31,6 @@ use crate::nemesis::nodes::evidence::error;
 /// How long a node may take to exit after the function `begin` of a fault with `stops_node` has
 /// returned.
 const MAX_TIME_TO_EXIT: Duration = Duration::from_secs(5);
-
-/// Allows exits until it is dropped. It is boxed because the runtime does not export its type.
-type AllowanceGuard = Box<dyn Any>;
 
 /// A node of which any process may exit, until this is dropped.
 struct NodeExitAllowance<'a> {
@@ -195,7 +192,7 @@ async fn allow_any_process_to_exit<'a>(
         if let Some(_locked) = target.lock_for_fault().await {
             allowances.push(NodeExitAllowance {
                 target,
-                _guard: Box::new(target.node.handle.allowances().exits.allow()),
+                _guard: target.node.handle.allowances().exits.allow(),
             });
         }
     }
@@ -217,7 +214,7 @@ async fn allow_only_current_process_to_exit(
         let allowance = process.lifecycle.exit_allowance.allow();
         leaving_nodes.push(LeavingNode {
             target,
-            allowance: RefCell::new(Some(Box::new(allowance))),
+            allowance: RefCell::new(Some(allowance)),
             process,
         });
 
