@@ -6,7 +6,7 @@
 //!
 //! A session is *leaving* when the process has no reason left to be traced. It then detaches each
 //! thread at that thread's next stop. It does not interrupt a thread for this, because the thread
-//! could notice the interruption.
+//! could notice the interruption. The exception is `detach_all_except`, which cannot wait.
 
 mod halting;
 mod periodic;

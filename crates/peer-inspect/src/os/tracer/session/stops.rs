@@ -168,7 +168,8 @@ impl Session {
         self.reasons.is_guarded = false;
     }
 
-    /// Records a signal. Whether the process ignores it is read from `/proc` only once per round.
+    /// Records a signal. This function reads from `/proc` whether the process ignores it, but only
+    /// at its first arrival in each round.
     fn record_signal(&mut self, tid: u32, signal: c_int) {
         let mask = signal_mask(&[signal]);
         let is_first_of_round = self.recent_signals & mask == 0;
