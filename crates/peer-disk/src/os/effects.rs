@@ -7,7 +7,8 @@
 //! fallocate(fd, FALLOC_FL_COLLAPSE_RANGE)    BypassCache, Shift
 //! ```
 //!
-//! A call with an invalid argument has no effect. The kernel then runs it, and returns the error.
+//! An invalid descriptor or address is no error here. The kernel runs such a call, and returns the
+//! error. If the call would bypass the cache or punch a hole, that effect applies to any file.
 
 use std::ffi::c_long;
 use std::fs::File;
