@@ -182,7 +182,8 @@ impl<C: Checker> OperationLog<C> {
     }
 
     /// Lets a request wait longer, although it has exceeded its time-out. That requires a schedule
-    /// with a patience above `waited`, and that less than half of the clients are doing the same.
+    /// with a patience above `waited`, and that at most half of the clients do so, counting this
+    /// one.
     pub(super) fn extend_wait(&self, waited: Duration) -> Option<ExtendedWait> {
         let patience = self.manner.patience?;
         let client_count = *self.workload.upgrade()?;

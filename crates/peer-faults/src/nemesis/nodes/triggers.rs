@@ -42,7 +42,7 @@ pub(crate) enum Sign<'a> {
 pub(crate) struct Source {
     pub(crate) rank: usize,
     pub(crate) at: Instant,
-    /// Set if the sign is a sync, which then waits until this is dropped.
+    /// Set if the sign is a sync that an armed step wants to hold. It waits until this is dropped.
     pub(crate) hold: Option<Arc<SyncHold>>,
 }
 
