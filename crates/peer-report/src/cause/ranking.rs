@@ -60,7 +60,7 @@
 //! - If the failure is not a time-out, candidates and all paths but slow requests are at most
 //!   asides.
 //! - Open requests are at most asides if the test fails in an `eventually` whose attempts return at
-//!   once.
+//!   once, unless they lead to a thread or a task of a proof.
 //! - A panic is an aside if its node has crashed since, and the test went on after that crash.
 
 mod candidates;
@@ -231,8 +231,8 @@ impl Ranking<'_> {
     /// if the test did not time out. An open request may be a subscription, and contention does not
     /// explain a wrong result.
     ///
-    /// Beside a proof, they are all omitted. Otherwise a slow request remains a path, and the first
-    /// of the other requests and of the candidates become asides.
+    /// Beside a proof, they are all omitted. Otherwise only the candidates and the requests with a
+    /// wait chain are kept: a slow request remains a path, and the first of the rest become asides.
     fn demote_waits(&mut self) {
         let paths = mem::take(&mut self.paths);
         let candidates = mem::take(&mut self.candidates);

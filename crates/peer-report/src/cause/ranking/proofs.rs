@@ -1,7 +1,8 @@
 //! Finds the definite defects in the evidence, and decides which of them can explain the failure.
 //!
-//! The defects are listed in the order of the table in the parent module. These are the conditions
-//! that the table leaves out.
+//! The defects are listed in the order of the table in the parent module, except that a lost error
+//! precedes the survived panics that happened after it. These are the conditions that the table
+//! leaves out.
 //!
 //! # Wait cycles
 //!
@@ -27,7 +28,7 @@
 //!
 //! | the failure | the stall is |
 //! |---|---|
-//! | a time-out of a request or a call that leads elsewhere | a bystander |
+//! | a time-out while a request, a call or a barrier waits for other nodes | a bystander |
 //! | another time-out | a proof |
 //! | no time-out, and it names other nodes | a bystander |
 //! | no time-out, and it names no node | a proof, unless a thread outside a runtime spins |
@@ -38,19 +39,24 @@
 //! panic. It is then a proof only if the failure names the node, or is a time-out, a lost
 //! connection, or a node's own panic, crash or failed boot.
 //!
+//! A panic that follows from an earlier one, such as a panic about a poisoned lock, is a proof of
+//! its own only if the evidence has no earlier, original panic of that node.
+//!
 //! # Lost errors and messages
 //!
 //! An error that the test never received, or a lost message, is not a proof if the test allows it,
-//! or if the failure is a node's panic or crash, or an invalid history. It needs a time-out or a
-//! lost connection if tests share the node, if the nodes have since answered ten requests, or if it
-//! is a panic that a spawned task still holds. Any other error that a spawned task has received is
-//! never a proof, because that task may have handled it.
+//! or if the failure is a node's panic, crash or failed boot, or an invalid history. It needs a
+//! time-out or a lost connection if tests share the node, if the nodes have since answered ten
+//! requests, or if it is a panic that a spawned task still holds. Any other error that a spawned
+//! task has received is never a proof, because that task may have handled it.
 //!
 //! # Exits
 //!
 //! The crash of a peer that is not linked is a proof if the test has no other node, has lost a
 //! connection, names that peer in its failure, or has timed out without a request that is stuck in
-//! another node. Deadlocks and panics on the test's own nodes come before it.
+//! another node. Deadlocks on the test's own nodes come before it. So do their panics, unless a
+//! request or a call leads to a stall: the crash precedes all stalls, and the panics follow that
+//! stall.
 //!
 //! A linked peer that is not a tool may exit with status 0 without the test's knowledge. That is a
 //! proof only if there is no other proof, and the test was not waiting for an answer. If a remote
@@ -239,7 +245,7 @@ fn find_missed_unlinked_exit(evidence: &Evidence) -> Option<&Exit> {
 /// Inserts the exit of an unlinked peer before the stalls and before that peer's other defects.
 ///
 /// The test might not be using the peer, so the exit follows the definite findings on the test's
-/// own nodes.
+/// own nodes, as far as they precede the first stall.
 fn insert_unlinked_exit(defects: &mut Vec<Finding>, exit: &Exit) {
     let position = defects
         .iter()
