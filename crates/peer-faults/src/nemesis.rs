@@ -2,9 +2,17 @@
 //!
 //! Needs the feature `faults`.
 
+// A run passes through these modules:
+//
+// 1. `builder` takes the settings of the test. It gets a `schedule` from `drawing`, or has `file`
+//    parse one.
+// 2. `player` plays that schedule. Its `scheduler` decides when each fault begins and ends, and
+//    waits for `recovery` between faults. Its `runner` has `nodes` inject and heal each fault.
+// 3. `trial` records each `injection`, for the report, the shrinker and the campaign. `coverage`
+//    and `untested` warn of the faults that tested nothing.
+
 mod bad_fault;
 mod builder;
-mod conductor;
 mod coverage;
 mod custom;
 mod dice;
@@ -15,7 +23,10 @@ mod injection;
 mod nodes;
 mod player;
 mod recovery;
+mod resolved_target;
+mod runner;
 mod schedule;
+mod scheduler;
 mod settings;
 mod timeline;
 mod trial;
@@ -24,7 +35,7 @@ mod words;
 
 pub use builder::Nemesis;
 pub(crate) use drawing::guide::Guide;
-pub(crate) use drawing::sightings::Sightings;
+pub(crate) use drawing::round_events::Sightings;
 pub use fault::Fault;
 pub(crate) use injection::Injection;
 pub(crate) use schedule::Schedule;

@@ -1,17 +1,23 @@
-//! Creates seeds. A seed also says how the nemesis draws from it, so that `PEER_SEED` alone repeats
-//! a schedule, and a new way of drawing changes no seed that was stored.
+//! Creates seeds. A seed has a *version*, which says how the nemesis draws a schedule from it. So
+//! `PEER_SEED` alone repeats a schedule, and a new way of drawing changes no seed that was stored.
 //!
 //! A seed of versions 2 to 5 is its version times 10^15, plus a number below 2^32. Any other number
 //! has version 1.
+//!
+//! ```text
+//! 5000000815443307   version 5, number 815443307
+//!                7   version 1
+//! ```
 
 use rand::rand_core::UnwrapErr;
 use rand::rngs::{SysRng, Xoshiro256PlusPlus};
 use rand::{Rng, SeedableRng};
 
-/// Seeds stay below 2^53, so JavaScript reads them from JSON without loss.
-const VERSION: u64 = 1_000_000_000_000_000;
+/// The place value of the version in a seed. It keeps seeds below 2^53, so that JavaScript reads
+/// them from JSON without loss.
+const VERSION_UNIT: u64 = 1_000_000_000_000_000;
 
-/// A way of drawing a schedule.
+/// The version of a seed, which selects a way of drawing a schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Drawing {
     /// Version 1: the default faults ignore the roles.
@@ -31,40 +37,54 @@ pub(crate) enum Drawing {
 
 impl Drawing {
     pub(crate) fn of(seed: u64) -> Self {
-        match (seed / VERSION, u32::try_from(seed % VERSION)) {
-            (2, Ok(_)) => Self::WithRoles,
-            (3, Ok(_)) => Self::Varied,
-            (4, Ok(_)) => Self::Holding,
-            (5, Ok(_)) => Self::Combined,
+        let version = seed / VERSION_UNIT;
+        let number = seed % VERSION_UNIT;
+        if number > u64::from(u32::MAX) {
+            return Self::WithoutRoles;
+        }
+
+        match version {
+            2 => Self::WithRoles,
+            3 => Self::Varied,
+            4 => Self::Holding,
+            5 => Self::Combined,
             _ => Self::WithoutRoles,
         }
     }
 
+    /// Whether a seed of this version varies the faults of the test, as a campaign does.
     pub(crate) fn is_varied(self) -> bool {
         matches!(self, Self::Varied | Self::Combined)
     }
 
-    fn seed(self, number: u32) -> u64 {
-        let version = match self {
+    fn make_seed(self, number: u32) -> u64 {
+        let prefix = match self {
             Self::WithoutRoles => 0,
             Self::WithRoles => 2,
             Self::Varied => 3,
             Self::Holding => 4,
             Self::Combined => 5,
         };
-        version * VERSION + u64::from(number)
+        prefix * VERSION_UNIT + u64::from(number)
     }
 
-    /// Derives the seed of a later round from that of the first.
-    pub(crate) fn of_round(self, first: u64, round: u32) -> u64 {
+    /// Derives the seed of a later round from the seed of the first round. The result has this
+    /// version.
+    pub(crate) fn of_round(self, first_seed: u64, round: u32) -> u64 {
         // Mix the first seed before adding the round, so that the seeds 1 and 2 share no rounds.
-        let mixed = |seed| Xoshiro256PlusPlus::seed_from_u64(seed).next_u64();
-        self.seed((mixed(mixed(first).wrapping_add(round.into())) >> 32) as u32)
+        let mixed = mix(mix(first_seed).wrapping_add(round.into()));
+        self.make_seed((mixed >> 32) as u32)
     }
 }
 
+/// Scrambles a number, so that neighbouring inputs give unrelated results.
+fn mix(number: u64) -> u64 {
+    Xoshiro256PlusPlus::seed_from_u64(number).next_u64()
+}
+
+/// Returns a random seed with the latest version for ordinary runs.
 pub(crate) fn fresh() -> u64 {
-    Drawing::Holding.seed(UnwrapErr(SysRng).next_u32())
+    Drawing::Holding.make_seed(UnwrapErr(SysRng).next_u32())
 }
 
 #[cfg(test)]
@@ -80,8 +100,8 @@ mod tests {
             7,
             u32::MAX.into(),
             1_798_700_000_000,
-            2 * VERSION - 1,
-            2 * VERSION + (1 << 32),
+            2 * VERSION_UNIT - 1,
+            2 * VERSION_UNIT + (1 << 32),
             u64::MAX,
         ] {
             assert_eq!(Drawing::of(seed), Drawing::WithoutRoles, "{seed}");

@@ -49,7 +49,7 @@ pub(crate) enum BadFault {
         "`{0}` cannot be a role: use one word that begins with a letter, but not `all` or `for`"
     )]
     RoleName(String),
-    #[error("{}{}", unknown_role(.role), alternatives(.known))]
+    #[error("{}{}", explain_unknown_role(.role), suggest_names(.known))]
     UnknownRole { role: String, known: Vec<String> },
     #[error("{0:?} cannot be the name of a custom fault: use one line of text")]
     CustomName(String),
@@ -61,12 +61,13 @@ pub(crate) enum BadFault {
     #[error(
         "there is no custom fault `{name}`; add `Fault::custom({}, ..)` to `faults`{}",
         quoted(.name),
-        alternatives(.known)
+        suggest_names(.known)
     )]
     UnknownCustom { name: String, known: Vec<String> },
 }
 
-fn unknown_role(role: &str) -> String {
+/// Explains an unknown role. `it` and `same` are usually a mistyped target, and no role at all.
+fn explain_unknown_role(role: &str) -> String {
     match role {
         "it" => "`it` is the node of an event; add `when ..`, or write a rank".to_owned(),
         "same" => "write `same node` for the node of the last fault".to_owned(),
@@ -74,7 +75,8 @@ fn unknown_role(role: &str) -> String {
     }
 }
 
-fn alternatives(names: &[String]) -> String {
+/// Offers each of the known names in place of an unknown one.
+fn suggest_names(names: &[String]) -> String {
     names
         .iter()
         .map(|name| format!(", or write `{name}`"))

@@ -2,6 +2,7 @@
 
 use std::borrow::Borrow;
 use std::fmt;
+use std::mem;
 use std::ops::Range;
 use std::panic::Location;
 use std::pin::pin;
@@ -12,29 +13,30 @@ use peer_node::diag::error::{DetailedKind, Error};
 use peer_node::diag::failure::{Failure, Result};
 use peer_runtime::control::peer::Peer;
 use peer_runtime::options::look::Look;
-use peer_runtime::scope;
+use peer_runtime::scope::{self, Scope};
 use peer_runtime::verdicts::observation::PollingCode;
 use peer_runtime::verdicts::warning::{IncidentPolicy, Warning};
 
 use super::bad_fault::BadFault;
 use super::custom::Customs;
-use super::drawing::combination::{self, SHORTEST_ROUND, Terms};
+use super::drawing::combination::{self, DrawnRound, MIN_TIME_LIMIT, TestSettings};
 use super::drawing::defaults;
-use super::drawing::menu::Menu;
-use super::drawing::variation::{self, Extras};
+use super::drawing::spec::ScheduleSpec;
+use super::drawing::variation::{self, Additions};
 use super::fault::Fault;
 use super::nodes::cluster::Cluster;
 use super::nodes::evidence::error;
 use super::nodes::roles::{Finder, Roles};
 use super::player::Player;
-use super::recovery::{PROGRESS, Recovery};
-use super::schedule::Action;
-use super::trial::{Plan, Trial, fresh_seed};
+use super::recovery::{DEFAULT_PROGRESS, Recovery};
+use super::schedule::{Action, Schedule, Step};
+use super::trial::{Plan, Trial, default_seed};
 use super::{file, settings};
 use crate::network::Net;
 use crate::seed::Drawing;
 
-const RECOVERY: Duration = Duration::from_secs(30);
+/// How long the cluster may take to recover, unless the test sets another time.
+const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 
 /// Injects faults while a workload runs. It heals each fault before the next begins, unless
 /// [`beside`](Self::beside) adds faults that overlap. A test can run only one nemesis.
@@ -93,24 +95,26 @@ const RECOVERY: Duration = Duration::from_secs(30);
 /// seed from `PEER_SEED`.
 ///
 /// The bundle has the drawn schedule as `schedule.txt`. With triggers or recorded roles, and in a
-/// campaign, it also has `played.txt`, which that command and shrinking use: the faults that began,
-/// with the roles at that moment. Their events and roles then decide which nodes they hit.
+/// campaign, it also has `played.txt`. That file lists the faults that began, each with the holders
+/// of the roles at that moment. The replay command and shrinking use it, so that each fault follows
+/// its event or its role to whichever node has it in the new run.
 ///
 /// With `PEER_SHRINK`, a test that fails runs again with fewer faults. Each run has fresh nodes and
 /// its own time limit, and prints a line. The nodes of a group are not replaced.
 ///
-/// 1. The search drops the faults after the wrong reply.
-/// 2. For up to half of its time, it tries parts of the others, which keep their overlaps. It
-///    begins with the last ones, and ends with the empty schedule. Each part has three tries, which
-///    play it once, three times and six times.
+/// 1. The search drops the faults that began after the failure, such as a wrong reply.
+/// 2. For up to half of its time, it tries subsets of the remaining faults, which keep their
+///    overlaps. It begins with the last faults before the failure, and ends with the empty
+///    schedule. Each subset has three tries, which play it once, three times and six times.
 /// 3. It runs the result ten times, and reports how often it failed. After a run that passes, it
-///    plays the faults more often, and counts anew. They take no more than about 90 s, or half of
-///    the `timetrap`. Damage to files is not repeated.
+///    plays the faults more often in each run, and counts anew. The faults of one run take no more
+///    than about 90 s, or half of the `timetrap`. Damage to files is not repeated.
 ///
-/// A run must fail with the same *first cause*: the same source location or exit status of a node;
-/// or else an invalid history; or else the same line of the test with the same verdict. The bundle
-/// is that of the first failure, with the result as `shrunk.txt`, and as a call of
-/// [`schedule`](Self::schedule) in `regression.txt`.
+/// A run counts as failing only if it has the same *first cause* as the original failure. That is
+/// the source location or the exit status of a node that failed; or else an invalid history; or
+/// else the line of the test together with its verdict. The bundle is that of the first failure,
+/// with the result as `shrunk.txt`, and as a call of [`schedule`](Self::schedule) in
+/// `regression.txt`.
 ///
 /// # Campaigns
 ///
@@ -121,28 +125,29 @@ const RECOVERY: Duration = Duration::from_secs(30);
 /// - It uses a part of each range of time that the test has set. Where the test has set none, a
 ///   fault lasts up to 4 s, and gaps may be close to zero.
 /// - It may add a lane, and [triggers](Fault::when) on the rare log messages and the syncs of
-///   earlier rounds. These have kills or power losses only if the test's own faults include such a
-///   fault on all nodes. `PEER_GUIDE=off` turns the learned triggers off, so that a seed alone
-///   decides all rounds.
+///   earlier rounds. The added lane and triggers have kills or power losses only if the test's own
+///   faults include such a fault on all nodes. `PEER_GUIDE=off` turns the learned triggers off, so
+///   that a seed alone decides all rounds.
 /// - It may add to each fault a second one on its node, or else three quick crashes of that node
 ///   just after it. It adds no such crashes if the test has set its gaps.
 /// - It adds nothing beside a custom fault, and no fault of files or clocks.
 /// - If the test has the [default faults](Fault::defaults), it may tear its power losses.
 /// - It may divide the `interval` of the clients by four, and let half of them wait up to 8 s for a
 ///   reply.
-/// - After about 5 s of overlapping faults, the cluster may recover. So it may between any two
-///   faults that it could not take at once, unless the test itself has several lanes.
+/// - It gives the cluster time to recover after about 5 s of overlapping faults. Unless the test
+///   itself has several lanes, it also does so between any two faults that the cluster might not
+///   survive at once.
 /// - No fault begins once the run has taken its `duration`, or 5 s if that is more. About one round
 ///   in 16 has four times the `duration`, within half of the `timetrap`.
 ///
-/// A warning about a fault or a role counts only if no round has made up for it. Even in strict
-/// mode, a later round only warns if its history is vacuous or undecided, or if it is a long one
-/// and exceeds the `timetrap`.
+/// The campaign warns of a fault only if it had no effect in any round, and of a role only if no
+/// round found it. A later round does not fail if its history is vacuous or undecided, or if it is
+/// a long round and exceeds the `timetrap`. That is only a warning, even in strict mode.
 ///
 /// A failed round is not retried. The first round with each first cause is reported with its
-/// bundle, for up to 20 causes. All slots then shrink it, for 10 min or as long as `PEER_SHRINK`
-/// says. No round begins after the campaign's time. The shrinker may exceed that time by half, and
-/// by 10 min at most.
+/// bundle, for up to 20 causes. The campaign then uses all of its node slots to shrink that
+/// schedule, for 10 min or as long as `PEER_SHRINK` says. No round begins after the campaign's
+/// time. The shrinker may exceed that time by half, and by 10 min at most.
 ///
 /// A test runs only once if it has `#[should_panic]`, plays a fixed schedule, or does not own the
 /// nodes of its nemesis. In a `sequence`, its rounds run one at a time.
@@ -156,6 +161,7 @@ const RECOVERY: Duration = Duration::from_secs(30);
 pub struct Nemesis<'a> {
     nodes: Vec<Peer>,
     roles: Roles<'a>,
+    /// The first lane. `None` stands for the default faults.
     faults: Option<Vec<Fault>>,
     other_lanes: Vec<Vec<Fault>>,
     lasting: Option<Range<Duration>>,
@@ -170,16 +176,15 @@ impl<'a> Nemesis<'a> {
     /// Creates a nemesis for these nodes. A schedule refers to a node by its rank, which is its
     /// index in `nodes`.
     pub fn new(nodes: &[Peer]) -> Self {
-        let (nodes, roles) = (nodes.to_vec(), Roles::default());
         Self {
-            nodes,
-            roles,
+            nodes: nodes.to_vec(),
+            roles: Roles::default(),
             faults: None,
             other_lanes: Vec::new(),
             lasting: None,
             gaps: None,
-            progress: PROGRESS,
-            recovery: setting::extend_limit(RECOVERY),
+            progress: DEFAULT_PROGRESS,
+            recovery: setting::extend_limit(DEFAULT_RECOVERY),
             seed: None,
             schedule: None,
         }
@@ -196,15 +201,18 @@ impl<'a> Nemesis<'a> {
         F: Future<Output: Look<Found: Borrow<Peer>>> + 'a,
     {
         let finder: Finder<'a> = Box::new(move || {
-            let found = find();
-            Box::pin(async { found.await.found().map(|node| node.borrow().clone()) })
+            let finding = find();
+            Box::pin(async {
+                let node = finding.await.found()?;
+                Ok(node.borrow().clone())
+            })
         });
         self.roles.define(name, finder);
         self
     }
 
-    /// Adds faults to inject. Each round runs every listed fault once, in random order, so list a
-    /// fault twice to get it twice as often.
+    /// Adds faults to inject. The nemesis runs every listed fault once, in random order, and then
+    /// begins again. So list a fault twice to get it twice as often.
     ///
     /// If this method is never called, the faults are a kill and a pause. A test with `network`
     /// also gets a partition, and a test with `disks` also gets a power loss on all nodes. The node
@@ -363,29 +371,32 @@ impl<'a> Nemesis<'a> {
         workload: impl Future<Output = Result>,
     ) -> impl Future<Output = Result> {
         let caller = Location::caller();
-        let failure = move |error: Error| Failure::from(error).located(caller);
+        let to_failure = move |error: Error| Failure::from(error).located(caller);
+
         async move {
             let (player, plan) = self
                 .prepare(duration)
-                .map_err(|why| failure(error(DetailedKind::BadOption, why)))?;
-            let mut playing =
-                pin!(PollingCode::Library.run(player.play(player.trial.plan.get_or_init(|| plan))));
+                .map_err(|why| to_failure(error(DetailedKind::BadOption, why)))?;
+            let plan = player.trial.plan.get_or_init(|| plan);
+
+            let mut playing = pin!(PollingCode::Library.run(player.play(plan)));
             let result = tokio::select! {
                 // Poll the workload first, so that its clients start before the player checks their
                 // progress.
                 biased;
-                worked = workload => {
+                workload_result = workload => {
+                    // The player must still heal its faults.
                     player.stop.send_replace(true);
-                    let played = playing.await;
-                    worked.and_then(|()| played.map_err(failure))
+                    let player_result = playing.await;
+                    workload_result.and_then(|()| player_result.map_err(to_failure))
                 }
-                played = &mut playing => played.map_err(failure),
+                player_result = &mut playing => player_result.map_err(to_failure),
             };
-            // The harness prints this line for a `#[peer_test]`, once the whole test has passed.
-            if let Some(summary) = player
-                .trial
-                .summary()
-                .filter(|_| result.is_ok() && !player.trial.is_attempt)
+
+            // For a `#[peer_test]`, the harness prints this line once the whole test has passed.
+            if result.is_ok()
+                && !player.trial.is_attempt
+                && let Some(summary) = player.trial.summary()
             {
                 player.cluster.scope.progress().print_line(summary);
             }
@@ -393,208 +404,266 @@ impl<'a> Nemesis<'a> {
         }
     }
 
+    /// Checks the settings, and decides what to play. Nothing runs yet.
     fn prepare(mut self, duration: Duration) -> Result<(Player<'a>, Plan), String> {
+        // Reject an invalid `PEER_SHRINK` now, and not only after a failure.
         settings::shrink_limit()?;
         let scope = scope::scope();
         let trial = Trial::for_nemesis(&scope).ok_or(
             "a test runs one nemesis only, so that its faults can be replayed; for more runs, set \
              `repeat` on the test",
         )?;
-        variables::mark_used("PEER_CAMPAIGN");
-        variables::mark_used("PEER_NEMESIS");
-        // A replay may draw nothing, but the command that a report suggests for it has the seed.
-        variables::mark_used("PEER_SEED");
-        if trial.is_attempt {
-            variables::mark_used("PEER_SHRINK");
-        }
+        mark_variables_used(&trial);
+
         if self.nodes.is_empty() {
             return Err("no nodes were passed to `Nemesis::new`".into());
         }
-        let customs = Customs::of(self.listed().filter_map(Fault::definition))
-            .map_err(|why| why.to_string())?;
-        let own = scope.peer_handles();
-        let owns_nodes = self
-            .nodes
-            .iter()
-            .all(|node| own.iter().any(|own| own.handle.is_same_peer(&node.handle)));
-        let incidents = scope.incidents().clone();
+        let definitions = self.listed_faults().filter_map(Fault::custom_definition);
+        let customs = Customs::from_definitions(definitions).map_err(|why| why.to_string())?;
+        let owns_nodes = owns_all(&scope, &self.nodes);
+
+        let recovery = Recovery {
+            operations: self.progress,
+            limit: self.recovery,
+            trial,
+            incidents: scope.incidents().clone(),
+        };
         let cluster = Cluster {
             nodes: self.nodes.clone(),
             scope,
             net: Net::current(),
             customs,
         };
-        let recovery = Recovery {
-            operations: self.progress,
-            limit: self.recovery,
-            trial,
-            incidents,
+        let player = Player::new(cluster, mem::take(&mut self.roles), recovery);
+
+        let power_loss_warning = if self.relies_on_default_power_loss() {
+            defaults::power_loss_warning(&player.cluster)
+        } else {
+            None
         };
-        let player = Player::new(cluster, std::mem::take(&mut self.roles), recovery);
-        let lists_power_loss = self.listed().any(|fault| fault.action == Action::PowerOff);
-        let left_out = defaults::left_out(&player.cluster)
-            .filter(|_| self.has_defaults() && !lists_power_loss);
-        let plan = self.plan(&player, duration)?;
-        if let Some(hunt) = &player.trial.hunt {
-            hunt.fitness.get_or_init(|| match plan.seed {
-                None => Err("it plays a fixed schedule"),
-                Some(_) if !owns_nodes => {
-                    Err("its nodes outlive it, so a round would not begin afresh")
-                }
-                Some(seed) => Ok(seed),
-            });
-        } else if !player.trial.is_attempt && setting::is_on("PEER_CAMPAIGN") {
-            let why = "PEER_CAMPAIGN runs this nemesis only once, because it is not in the body of \
-                       a `#[peer_test]`";
-            player.cluster.scope.progress().print_line(why.to_owned());
+        let plan = self.into_plan(&player, duration)?;
+
+        report_to_campaign(&player, &plan, owns_nodes);
+        adapt_fault_warnings(&player, &plan);
+        if plan.is_drawn
+            && let Some(message) = power_loss_warning
+        {
+            player.cluster.scope.incidents().raise_warning(message);
         }
-        let incidents = player.cluster.scope.incidents();
-        if player.trial.round().is_some() {
-            incidents.defer_fault_warnings();
-        } else if plan.seed.is_some_and(|seed| Drawing::of(seed).is_varied()) {
-            incidents.add_policy(IncidentPolicy::default().allowing(&[Warning::Fault]));
-        }
-        left_out
-            .into_iter()
-            .filter(|_| plan.is_drawn)
-            .for_each(|doubt| _ = incidents.raise_warning(doubt));
         Ok((player, plan))
     }
 
-    fn listed(&self) -> impl Iterator<Item = &Fault> {
+    /// Returns the faults that the test has listed, in all lanes.
+    fn listed_faults(&self) -> impl Iterator<Item = &Fault> {
         self.faults.iter().chain(&self.other_lanes).flatten()
     }
 
     fn has_defaults(&self) -> bool {
-        self.faults.is_none() || self.listed().any(|fault| fault.is_defaults)
+        self.faults.is_none() || self.listed_faults().any(|fault| fault.is_defaults)
     }
 
-    fn plan(self, player: &Player<'_>, duration: Duration) -> Result<Plan, String> {
-        let check = |step: &_| player.check(step);
+    /// Whether the test has the default faults, and lists no power loss of its own.
+    fn relies_on_default_power_loss(&self) -> bool {
+        let lists_power_loss = self
+            .listed_faults()
+            .any(|fault| fault.action == Action::PowerOff);
+        self.has_defaults() && !lists_power_loss
+    }
+
+    fn into_plan(self, player: &Player<'_>, duration: Duration) -> Result<Plan, String> {
+        match self.fixed_schedule(player)? {
+            Some(schedule) => Ok(Plan::fixed(schedule)),
+            None => self.draw_plan(player, duration),
+        }
+    }
+
+    /// Returns the schedule of the shrinker, or else that of `PEER_NEMESIS`, or else that of the
+    /// test.
+    fn fixed_schedule(&self, player: &Player<'_>) -> Result<Option<Schedule>, String> {
+        let check = |step: &Step| player.check(step);
         let schedule = if let Some(candidate) = &player.trial.candidate {
             candidate.clone()
-        } else if let Some((path, text)) = settings::replayed()? {
-            file::parse(&text, check)
-                .map_err(|why| format!("the schedule `{}`, {why}", path.display()))?
+        } else if let Some(replay) = settings::read_replay_file()? {
+            file::parse(&replay.text, check)
+                .map_err(|why| format!("the schedule `{}`, {why}", replay.path.display()))?
         } else if let Some(text) = &self.schedule {
             file::parse(text, check).map_err(|why| format!("the schedule, {why}"))?
         } else {
-            return self.draw(player, duration);
+            return Ok(None);
         };
+        Ok(Some(schedule))
+    }
+
+    fn draw_plan(self, player: &Player<'_>, duration: Duration) -> Result<Plan, String> {
+        let seed = self.choose_seed(&player.trial)?;
+        // The workloads use the same seed, unless a client has already needed one.
+        player.trial.seed.get_or_init(|| seed);
+
+        let version = Drawing::of(seed);
+        let settings = TestSettings {
+            duration,
+            recovery: self.recovery,
+            may_tear: self.has_defaults() && player.cluster.has_disks(),
+        };
+        let spec = self
+            .into_spec(player, version)
+            .map_err(|why| why.to_string())?;
+
+        // A variation may leave out an invalid fault, so draw from all faults in any case.
+        let ordinary = spec
+            .draw(seed, duration, |step| player.check(step))
+            .map_err(|why| why.to_string())?;
+        if version.is_varied() {
+            return Ok(draw_varied_plan(
+                player,
+                &spec,
+                seed,
+                settings,
+                ordinary.schedule,
+            ));
+        }
         Ok(Plan {
-            schedule,
-            is_drawn: false,
-            seed: None,
-            lanes: Vec::new(),
+            schedule: ordinary.schedule,
+            is_drawn: true,
+            seed: Some(seed),
+            lanes: ordinary.lanes,
             time_limit: Duration::MAX,
             is_long: false,
         })
     }
 
-    fn draw(self, player: &Player<'_>, duration: Duration) -> Result<Plan, String> {
-        let trial = &player.trial;
-        let chosen = trial
+    /// Returns the first of these: the seed of the round, `PEER_SEED`, the seed of the test, and
+    /// the seed that the clients already use.
+    fn choose_seed(&self, trial: &Trial) -> Result<u64, String> {
+        let from_environment = setting::seed().map_err(|error| error.to_string())?;
+        let seed = trial
             .round_seed
-            .or(setting::seed().map_err(|error| error.to_string())?)
-            .or(self.seed);
-        let seed = chosen
-            .or(trial.seed.get().copied())
-            .unwrap_or_else(fresh_seed);
-        trial.seed.get_or_init(|| seed);
-        let may_tear = self.has_defaults() && player.cluster.has_disks();
-        let (drawing, terms) = (
-            Drawing::of(seed),
-            Terms {
-                duration,
-                recovery: self.recovery,
-                may_tear,
-            },
-        );
-        let (menu, check) = (
-            self.menu(player, drawing).map_err(|why| why.to_string())?,
-            |step: &_| player.check(step),
-        );
-        // A variation may leave out an invalid fault, so draw from all faults in any case.
-        let (schedule, lanes) = menu
-            .draw(seed, duration, check)
-            .map_err(|why| why.to_string())?;
-        if !drawing.is_varied() {
-            return Ok(Plan {
-                schedule,
-                is_drawn: true,
-                seed: Some(seed),
-                lanes,
-                time_limit: Duration::MAX,
-                is_long: false,
-            });
-        }
-        let guide = trial
-            .hunt
-            .as_ref()
-            .filter(|hunt| !hunt.is_first)
-            .and_then(|hunt| hunt.guide.as_ref());
-        // The test's time limit allows for its own faults, and not for many more restarts and
-        // triggers.
-        let usual = duration.max(SHORTEST_ROUND);
-        let varied = if drawing == Drawing::Combined {
-            combination::draw(
-                &menu,
-                seed,
-                terms,
-                guide.map(|guide| guide.lock()).as_deref_mut(),
-                check,
-            )
-        } else {
-            variation::draw(
-                &menu,
-                seed,
-                duration,
-                Extras {
-                    guide: None,
-                    lane: true,
-                    ambush: false,
-                },
-                check,
-            )
-            .map(|it| (it, usual))
-        };
-        // Only a variation with too many short faults can fail.
-        let (schedule, wanted) = varied.unwrap_or((schedule, usual));
-        let room = trial.timetrap.map_or(wanted, |limit| {
-            (limit / 2).saturating_sub(player.cluster.scope.started_at().elapsed())
-        });
-        let (time_limit, seed) = (wanted.min(room).max(usual), guide.is_none().then_some(seed));
-        Ok(Plan {
-            is_long: time_limit > usual,
-            schedule,
-            is_drawn: true,
-            seed,
-            lanes: Vec::new(),
-            time_limit,
-        })
+            .or(from_environment)
+            .or(self.seed)
+            .or(trial.seed.get().copied());
+        Ok(seed.unwrap_or_else(default_seed))
     }
 
-    fn menu(self, player: &Player<'_>, drawing: Drawing) -> Result<Menu, BadFault> {
-        let (usual, mut lanes) = (
-            defaults::faults(&player.cluster, player.roles.names(), drawing),
-            Vec::new(),
-        );
-        for lane in [self.faults.unwrap_or_else(|| vec![Fault::defaults()])]
-            .into_iter()
-            .chain(self.other_lanes)
-        {
-            let filled: Result<Vec<_>, _> = lane
-                .into_iter()
-                .map(|it| defaults::filled(it, &usual, drawing))
-                .collect();
-            lanes.push(filled?.concat());
+    /// Returns the configured faults, with their defaults filled in.
+    fn into_spec(self, player: &Player<'_>, version: Drawing) -> Result<ScheduleSpec, BadFault> {
+        let default_faults =
+            defaults::default_faults(&player.cluster, player.roles.names(), version);
+        let first_lane = self.faults.unwrap_or_else(|| vec![Fault::defaults()]);
+
+        let mut lanes = Vec::new();
+        for listed_lane in [first_lane].into_iter().chain(self.other_lanes) {
+            let mut lane = Vec::new();
+            for fault in listed_lane {
+                lane.extend(defaults::expand(fault, &default_faults, version)?);
+            }
+            lanes.push(lane);
         }
-        Ok(Menu {
+
+        Ok(ScheduleSpec {
             lanes,
             lasting: self.lasting,
             gaps: self.gaps,
-            nodes: self.nodes.len(),
+            node_count: self.nodes.len(),
         })
+    }
+}
+
+/// Records which variables apply to this test, so that they are not reported as unused.
+fn mark_variables_used(trial: &Trial) {
+    variables::mark_used("PEER_CAMPAIGN");
+    variables::mark_used("PEER_NEMESIS");
+    // A replay may draw nothing, but the command that a report suggests for it has the seed.
+    variables::mark_used("PEER_SEED");
+    if trial.is_attempt {
+        variables::mark_used("PEER_SHRINK");
+    }
+}
+
+fn owns_all(scope: &Scope, nodes: &[Peer]) -> bool {
+    let own_peers = scope.peer_handles();
+    nodes.iter().all(|node| {
+        own_peers
+            .iter()
+            .any(|own| own.handle.is_same_peer(&node.handle))
+    })
+}
+
+/// Tells the campaign whether this test can run in rounds. If `PEER_CAMPAIGN` is set, but no
+/// campaign can reach this nemesis, tells the user instead.
+fn report_to_campaign(player: &Player<'_>, plan: &Plan, owns_nodes: bool) {
+    if let Some(round) = &player.trial.hunt {
+        round.fitness.get_or_init(|| match plan.seed {
+            None => Err("it plays a fixed schedule"),
+            Some(_) if !owns_nodes => {
+                Err("its nodes outlive it, so a round would not begin afresh")
+            }
+            Some(seed) => Ok(seed),
+        });
+    } else if !player.trial.is_attempt && setting::is_on("PEER_CAMPAIGN") {
+        let why = "PEER_CAMPAIGN runs this nemesis only once, because it is not in the body of a \
+                   `#[peer_test]`";
+        player.cluster.scope.progress().print_line(why.to_owned());
+    }
+}
+
+/// Keeps the warnings about faults out of the verdict of a round, in which some faults may well
+/// have no effect.
+fn adapt_fault_warnings(player: &Player<'_>, plan: &Plan) {
+    let incidents = player.cluster.scope.incidents();
+    if player.trial.round().is_some() {
+        // The campaign judges these warnings over all of its rounds.
+        incidents.defer_fault_warnings();
+    } else if plan.seed.is_some_and(|seed| Drawing::of(seed).is_varied()) {
+        // This run repeats a round from its seed, outside a campaign.
+        incidents.add_policy(IncidentPolicy::default().allowing(&[Warning::Fault]));
+    }
+}
+
+/// Draws the plan for a seed that varies the faults of the test. If the variation has too many
+/// short faults to be drawn, the plan has the `ordinary` schedule instead.
+fn draw_varied_plan(
+    player: &Player<'_>,
+    spec: &ScheduleSpec,
+    seed: u64,
+    settings: TestSettings,
+    ordinary: Schedule,
+) -> Plan {
+    let trial = &player.trial;
+    let check = |step: &Step| player.check(step);
+    let guide = trial.later_round().and_then(|round| round.guide.as_ref());
+    // The `timetrap` allows for the test's own faults, but not for many more restarts and triggers.
+    // So a varied run begins no fault after this time.
+    let usual_limit = settings.duration.max(MIN_TIME_LIMIT);
+    let with_usual_limit = |schedule| DrawnRound {
+        schedule,
+        time_limit: usual_limit,
+    };
+
+    let varied = if Drawing::of(seed) == Drawing::Combined {
+        let mut guide = guide.map(|guide| guide.lock());
+        combination::draw(spec, seed, settings, guide.as_deref_mut(), check)
+    } else {
+        let additions = Additions::ONLY_LANE;
+        variation::draw(spec, seed, settings.duration, additions, None, check).map(with_usual_limit)
+    };
+    let round = varied.unwrap_or_else(|_| with_usual_limit(ordinary));
+
+    // A long round exceeds the usual limit only as far as it stays within half of the `timetrap`.
+    let mut time_limit = round.time_limit;
+    if let Some(timetrap) = trial.timetrap {
+        let elapsed = player.cluster.scope.started_at().elapsed();
+        time_limit = time_limit.min((timetrap / 2).saturating_sub(elapsed));
+    }
+    let time_limit = time_limit.max(usual_limit);
+
+    Plan {
+        schedule: round.schedule,
+        is_drawn: true,
+        // With a guide, the schedule also depends on earlier rounds, so no seed repeats it.
+        seed: guide.is_none().then_some(seed),
+        lanes: Vec::new(),
+        time_limit,
+        is_long: time_limit > usual_limit,
     }
 }
 

@@ -1,4 +1,16 @@
-//! Raises a caveat for each fault and each overlap that a run was to have, but did not have.
+//! Warns of each fault and each overlap that a run was meant to have, but did not have.
+//!
+//! Most warnings are raised in advance, and withdrawn when the run disproves them. So they are
+//! right whenever the run ends.
+//!
+//! ```text
+//! the run starts           raise "`kill` never ran"
+//! a kill begins            replace that warning with "`kill` had no effect"
+//! a kill takes effect      withdraw that one, too
+//! ```
+//!
+//! In a drawn schedule, all steps that come from the same configured fault share these warnings. In
+//! a fixed schedule, each step has its own.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -7,128 +19,172 @@ use peer_runtime::verdicts::incidents::Incidents;
 use peer_runtime::verdicts::pending_warning::{PendingWarning, WarningMessage};
 
 use super::schedule::{Step, listed};
+use super::trial::Plan;
+
+/// The steps during which a fault begins, by their indices.
+#[derive(Default)]
+pub(super) struct Overlaps {
+    /// The steps that are in effect according to the schedule.
+    pub(super) planned: BTreeSet<usize>,
+    /// The steps that really are in effect.
+    pub(super) actual: BTreeSet<usize>,
+}
 
 pub(super) struct FaultCoverage<'a> {
     incidents: &'a Incidents,
-    steps: &'a [Step],
-    is_drawn: bool,
-    /// For each step, the caveat that it never ran.
+    plan: &'a Plan,
+    /// For each step, the warning that it never ran.
     not_run: Vec<PendingWarning>,
-    /// The caveats that replace those once a fault has begun, until it has an effect.
-    idle: RefCell<HashMap<(String, Option<usize>), PendingWarning>>,
-    /// For each step, the caveat that its lane never overlapped another, if it has a lane.
-    alone: Vec<Option<PendingWarning>>,
-    /// For each step of a schedule file that has taken effect, the caveat that it missed its
-    /// overlap in every pass.
-    missed: RefCell<HashMap<usize, Option<PendingWarning>>>,
+    /// The warnings that a fault has begun, but has had no effect.
+    idle: RefCell<HashMap<WarningSubject, PendingWarning>>,
+    /// For each lane, the warning that it never overlapped another lane.
+    never_overlapped: BTreeMap<usize, PendingWarning>,
+    /// For each step that has taken effect, the warning that it has missed its planned overlap in
+    /// every pass so far. `None` records that the step has had its overlap.
+    missed_overlaps: RefCell<HashMap<usize, Option<PendingWarning>>>,
+}
+
+/// What a warning is about. Steps with the same subject share their warning.
+#[derive(PartialEq, Eq, Hash)]
+enum WarningSubject {
+    ConfiguredFault(String),
+    Step(usize),
 }
 
 impl<'a> FaultCoverage<'a> {
-    /// Raises the incidents in advance. In a drawn schedule, all steps that come from the same
-    /// configured fault share one caveat. In a schedule file, each step has its own. `lanes` has
-    /// the lane of each step.
-    pub(super) fn new(
-        incidents: &'a Incidents,
-        steps: &'a [Step],
-        is_drawn: bool,
-        lanes: &[Option<usize>],
-    ) -> Self {
-        let raise = |step: &Step, fault| match step.trigger {
-            Some(_) => incidents.raise_warning(WarningMessage::TriggerNotFired(fault)),
-            None => incidents.raise_warning(WarningMessage::FaultNotRun(fault)),
-        };
-        let mut shared = HashMap::new();
-        let caveat_of = |step: &Step| match is_drawn {
-            true => shared
-                .entry(step.fault())
-                .or_insert_with(|| raise(step, step.fault()))
-                .clone(),
-            false => raise(step, step.to_string()),
-        };
-        let not_run = steps.iter().map(caveat_of).collect();
-        let mut faults = BTreeMap::<_, BTreeSet<_>>::new();
-        for (step, lane) in steps
-            .iter()
-            .zip(lanes)
-            .filter_map(|(step, lane)| Some((step, (*lane)?)))
-        {
-            faults.entry(lane).or_default().insert(step.fault());
-        }
-        let raise = |(lane, faults)| {
-            (
-                lane,
-                incidents.raise_warning(WarningMessage::LaneNeverOverlapped(listed(faults))),
-            )
-        };
-        let of_lane: BTreeMap<_, _> = faults.into_iter().map(raise).collect();
-        let alone = lanes
-            .iter()
-            .map(|lane| lane.map(|lane| of_lane[&lane].clone()))
-            .collect();
+    /// Raises the warnings that no fault has run, and that no lane has overlapped another.
+    pub(super) fn new(incidents: &'a Incidents, plan: &'a Plan) -> Self {
+        let not_run = raise_not_run_warnings(incidents, plan);
+        let never_overlapped = raise_lane_warnings(incidents, plan);
         Self {
             incidents,
-            steps,
-            is_drawn,
+            plan,
             not_run,
             idle: RefCell::default(),
-            alone,
-            missed: RefCell::default(),
+            never_overlapped,
+            missed_overlaps: RefCell::default(),
         }
     }
 
-    pub(super) fn began(&self, step: usize) {
-        if self.not_run[step].active_message().is_some() {
-            let key = self.key(step);
-            self.idle.borrow_mut().insert(
-                key.clone(),
-                self.incidents
-                    .raise_warning(WarningMessage::FaultIdle(key.0)),
-            );
-            self.not_run[step].withdraw();
+    /// Records that the step with this index has begun.
+    pub(super) fn record_begin(&self, index: usize) {
+        let not_run = &self.not_run[index];
+        let has_begun_before = not_run.active_message().is_none();
+        if has_begun_before {
+            return;
         }
-    }
 
-    /// Returns the name of a step's fault, and the step itself unless it shares its caveat.
-    fn key(&self, step: usize) -> (String, Option<usize>) {
-        if self.is_drawn {
-            (self.steps[step].fault(), None)
-        } else {
-            (self.steps[step].to_string(), Some(step))
-        }
-    }
-
-    /// Records that `step` took effect. It was to begin during the steps `planned`, and did begin
-    /// during `actual`.
-    pub(super) fn ran(&self, step: usize, planned: &BTreeSet<usize>, actual: &BTreeSet<usize>) {
+        let message = WarningMessage::FaultIdle(fault_name(self.plan, index));
+        let idle = self.incidents.raise_warning(message);
         self.idle
-            .borrow()
-            .get(&self.key(step))
-            .inspect(|caveat| caveat.withdraw());
-        for other in actual
-            .iter()
-            .filter(|other| self.steps[**other].trigger.is_none())
-        {
-            [step, *other]
-                .iter()
-                .filter_map(|step| self.alone.get(*step)?.as_ref())
-                .for_each(PendingWarning::withdraw);
+            .borrow_mut()
+            .insert(warning_subject(self.plan, index), idle);
+        not_run.withdraw();
+    }
+
+    /// Records that the step with this index has taken effect.
+    pub(super) fn record_effect(&self, index: usize, overlaps: &Overlaps) {
+        if let Some(idle) = self.idle.borrow().get(&warning_subject(self.plan, index)) {
+            idle.withdraw();
         }
-        let mut missed = self.missed.borrow_mut();
-        if self.is_drawn || planned.is_subset(actual) {
-            missed
-                .insert(step, None)
-                .flatten()
-                .inspect(PendingWarning::withdraw);
-        } else {
-            let during = listed(planned.difference(actual).map(|other| &self.steps[*other]));
-            let doubt = WarningMessage::OverlapMissed {
-                fault: self.steps[step].to_string(),
-                during,
-            };
-            missed
-                .entry(step)
-                .or_insert_with(|| Some(self.incidents.raise_warning(doubt)));
+
+        for &other in &overlaps.actual {
+            // A trigger belongs to no lane, so an overlap with it does not count.
+            if self.plan.schedule.steps[other].is_timed() {
+                self.withdraw_lane_warning(index);
+                self.withdraw_lane_warning(other);
+            }
         }
+
+        self.check_planned_overlaps(index, overlaps);
+    }
+
+    fn withdraw_lane_warning(&self, index: usize) {
+        if let Some(Some(lane)) = self.plan.lanes.get(index) {
+            self.never_overlapped[lane].withdraw();
+        }
+    }
+
+    /// Warns if a step of a fixed schedule has missed an overlap, unless another pass has it.
+    fn check_planned_overlaps(&self, index: usize, overlaps: &Overlaps) {
+        let mut missed_overlaps = self.missed_overlaps.borrow_mut();
+        if self.plan.is_drawn || overlaps.planned.is_subset(&overlaps.actual) {
+            let earlier_warning = missed_overlaps.insert(index, None).flatten();
+            if let Some(warning) = earlier_warning {
+                warning.withdraw();
+            }
+            return;
+        }
+
+        let steps = &self.plan.schedule.steps;
+        let missed = overlaps.planned.difference(&overlaps.actual);
+        let message = WarningMessage::OverlapMissed {
+            fault: steps[index].to_string(),
+            during: listed(missed.map(|&other| &steps[other])),
+        };
+        missed_overlaps
+            .entry(index)
+            .or_insert_with(|| Some(self.incidents.raise_warning(message)));
+    }
+}
+
+/// Returns for each step the warning that it never ran.
+fn raise_not_run_warnings(incidents: &Incidents, plan: &Plan) -> Vec<PendingWarning> {
+    let mut by_subject = HashMap::new();
+    let mut by_step = Vec::new();
+    for (index, step) in plan.schedule.steps.iter().enumerate() {
+        let warning = by_subject
+            .entry(warning_subject(plan, index))
+            .or_insert_with(|| {
+                incidents.raise_warning(not_run_message(step, fault_name(plan, index)))
+            });
+        by_step.push(warning.clone());
+    }
+    by_step
+}
+
+fn not_run_message(step: &Step, fault_name: String) -> WarningMessage {
+    if step.is_timed() {
+        WarningMessage::FaultNotRun(fault_name)
+    } else {
+        WarningMessage::TriggerNotFired(fault_name)
+    }
+}
+
+/// Returns for each lane the warning that it never overlapped another lane.
+fn raise_lane_warnings(incidents: &Incidents, plan: &Plan) -> BTreeMap<usize, PendingWarning> {
+    let mut faults_by_lane = BTreeMap::<usize, BTreeSet<String>>::new();
+    for (step, lane) in plan.schedule.steps.iter().zip(&plan.lanes) {
+        if let Some(lane) = *lane {
+            let faults = faults_by_lane.entry(lane).or_default();
+            faults.insert(step.configured_fault());
+        }
+    }
+
+    let mut warnings = BTreeMap::new();
+    for (lane, faults) in faults_by_lane {
+        let message = WarningMessage::LaneNeverOverlapped(listed(faults));
+        warnings.insert(lane, incidents.raise_warning(message));
+    }
+    warnings
+}
+
+fn warning_subject(plan: &Plan, index: usize) -> WarningSubject {
+    if plan.is_drawn {
+        WarningSubject::ConfiguredFault(fault_name(plan, index))
+    } else {
+        WarningSubject::Step(index)
+    }
+}
+
+/// Names the fault of a step as the test has specified it: as a configured fault, or as a line of a
+/// fixed schedule.
+fn fault_name(plan: &Plan, index: usize) -> String {
+    let step = &plan.schedule.steps[index];
+    if plan.is_drawn {
+        step.configured_fault()
+    } else {
+        step.to_string()
     }
 }
 
@@ -137,22 +193,44 @@ mod tests {
     use super::*;
     use crate::nemesis::file::parse;
 
-    fn lines(is_drawn: bool, lanes: &[Option<usize>]) -> Vec<String> {
-        let text = "peer schedule 3\nstart kill 0 for 2s\nstart pause 1 for 2s\nmute 2 for 1s\nend";
-        let (incidents, schedule) = (
-            Incidents::new(Default::default()),
-            parse(text, |_| Ok(())).unwrap(),
-        );
-        let coverage = FaultCoverage::new(&incidents, &schedule.steps, is_drawn, lanes);
-        (0..3).for_each(|step| coverage.began(step));
-        coverage.ran(0, &[].into(), &[].into());
-        coverage.ran(1, &[0].into(), &[].into());
-        coverage.ran(2, &[0, 1].into(), &[1].into());
+    fn plan(text: &str, is_drawn: bool, lanes: &[Option<usize>]) -> Plan {
+        let schedule = parse(text, |_| Ok(())).unwrap();
+        Plan {
+            is_drawn,
+            lanes: lanes.to_vec(),
+            ..Plan::fixed(schedule)
+        }
+    }
+
+    fn overlaps(planned: &[usize], actual: &[usize]) -> Overlaps {
+        Overlaps {
+            planned: planned.iter().copied().collect(),
+            actual: actual.iter().copied().collect(),
+        }
+    }
+
+    fn warning_lines(incidents: &Incidents) -> Vec<String> {
         incidents
             .unsettled()
             .iter()
             .map(ToString::to_string)
             .collect()
+    }
+
+    /// Returns the warnings of a run in which the first fault has missed both of its overlaps.
+    fn lines(is_drawn: bool, lanes: &[Option<usize>]) -> Vec<String> {
+        let text = "peer schedule 3\nstart kill 0 for 2s\nstart pause 1 for 2s\nmute 2 for 1s\nend";
+        let plan = plan(text, is_drawn, lanes);
+        let incidents = Incidents::new(Default::default());
+        let coverage = FaultCoverage::new(&incidents, &plan);
+
+        for index in 0..3 {
+            coverage.record_begin(index);
+        }
+        coverage.record_effect(0, &overlaps(&[], &[]));
+        coverage.record_effect(1, &overlaps(&[0], &[]));
+        coverage.record_effect(2, &overlaps(&[0, 1], &[1]));
+        warning_lines(&incidents)
     }
 
     #[test]
@@ -166,24 +244,21 @@ mod tests {
     fn a_trigger_without_an_effect_differs_from_one_that_never_fired() {
         let text = "peer schedule 4\nkill it for 1s when a\nkill it for 1s when b\n\
                     kill it for 1s when b\nend";
-        let (incidents, schedule) = (
-            Incidents::new(Default::default()),
-            parse(text, |_| Ok(())).unwrap(),
-        );
-        let coverage = FaultCoverage::new(&incidents, &schedule.steps, true, &[]);
-        (1..3).for_each(|step| coverage.began(step));
-        let lines: Vec<_> = incidents
-            .unsettled()
-            .iter()
-            .map(ToString::to_string)
-            .collect();
+        let plan = plan(text, true, &[]);
+        let incidents = Incidents::new(Default::default());
+        let coverage = FaultCoverage::new(&incidents, &plan);
+
+        coverage.record_begin(1);
+        coverage.record_begin(2);
+        let lines = warning_lines(&incidents);
         let not_fired = "the trigger `kill when \"a\"` of the nemesis never fired";
         let idle = "of the nemesis never ran with any effect: it began";
         assert!(
             matches!(&lines[..], [a, b] if a.contains(not_fired) && b.contains(idle)),
             "{lines:?}"
         );
-        coverage.ran(2, &[].into(), &[].into());
+
+        coverage.record_effect(2, &Overlaps::default());
         assert_eq!(incidents.unsettled().len(), 1);
     }
 

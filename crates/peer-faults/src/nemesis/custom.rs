@@ -10,27 +10,33 @@ use peer_runtime::control::peer::Peer;
 
 use super::bad_fault::BadFault;
 
-/// A function of the test. `AssertUnwindSafe` keeps a `Fault` unwind safe; the nemesis catches no
+/// The function `begin` or `end` of a custom fault.
+///
+/// `AssertUnwindSafe` keeps the public type `Fault` unwind safe. The nemesis itself catches no
 /// panic.
 #[derive(Clone)]
-pub(super) struct Callback(Arc<AssertUnwindSafe<Box<Function>>>);
+pub(super) struct Callback(Arc<AssertUnwindSafe<Box<BoxedAsyncFn>>>);
 
-type Function = dyn Fn(Peer) -> Pin<Box<dyn Future<Output = Result>>> + Send + Sync;
+type BoxedAsyncFn = dyn Fn(Peer) -> Pin<Box<dyn Future<Output = Result>>> + Send + Sync;
 
 impl Callback {
     fn new(function: impl AsyncFn(Peer) -> Result + Send + Sync + 'static) -> Self {
+        // Each future borrows the function, so it gets its own reference to keep that alive.
         let function = Arc::new(function);
-        Self(Arc::new(AssertUnwindSafe(Box::new(move |node| {
+        let boxed: Box<BoxedAsyncFn> = Box::new(move |node| {
             let function = Arc::clone(&function);
             Box::pin(async move { function(node).await })
-        }))))
+        });
+        Self(Arc::new(AssertUnwindSafe(boxed)))
     }
 
     pub(super) async fn call(&self, node: &Peer) -> Result {
-        (self.0.0)(node.clone()).await
+        let AssertUnwindSafe(function) = &*self.0;
+        function(node.clone()).await
     }
 }
 
+/// The definition of a custom fault.
 #[derive(Clone)]
 pub(super) struct Custom {
     pub(super) begin: Callback,
@@ -50,7 +56,8 @@ impl Custom {
         }
     }
 
-    fn is(&self, other: &Self) -> bool {
+    /// Whether both come from one call of `Fault::custom`, and have the same settings.
+    fn is_same_definition(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.begin.0, &other.begin.0) && self.stops_node == other.stops_node
     }
 }
@@ -66,34 +73,38 @@ impl fmt::Debug for Custom {
 pub(super) struct Customs(Vec<(String, Custom)>);
 
 impl Customs {
-    /// Fails if a schedule file could not tell which fault a name means.
-    pub(super) fn of<'a>(
+    /// Collects named definitions. Fails if a schedule file could not hold a name, or could not
+    /// tell which fault a name means.
+    pub(super) fn from_definitions<'a>(
         definitions: impl Iterator<Item = (&'a str, Custom)>,
     ) -> Result<Self, BadFault> {
-        let mut all = Self::default();
+        let mut customs = Self::default();
         for (name, custom) in definitions {
             if name.trim().is_empty() || name.contains(char::is_control) {
                 return Err(BadFault::CustomName(name.to_owned()));
             }
-            match all.named(name) {
-                Ok(known) if known.is(&custom) => {}
-                Ok(_) => return Err(BadFault::AmbiguousCustom(name.to_owned())),
-                Err(_) => all.0.push((name.to_owned(), custom)),
+
+            match customs.find(name) {
+                Some(known) if known.is_same_definition(&custom) => {}
+                Some(_) => return Err(BadFault::AmbiguousCustom(name.to_owned())),
+                None => customs.0.push((name.to_owned(), custom)),
             }
         }
-        Ok(all)
+        Ok(customs)
     }
 
+    /// Returns the fault with this name, or an error that lists the known names.
     pub(super) fn named(&self, name: &str) -> Result<&Custom, BadFault> {
-        let found = self
-            .0
+        self.find(name).ok_or_else(|| BadFault::UnknownCustom {
+            name: name.to_owned(),
+            known: self.0.iter().map(|(known, _)| known.clone()).collect(),
+        })
+    }
+
+    fn find(&self, name: &str) -> Option<&Custom> {
+        self.0
             .iter()
             .find(|(known, _)| known.eq_ignore_ascii_case(name))
-            .map(|(_, custom)| custom);
-        let known = || self.0.iter().map(|(known, _)| known.clone()).collect();
-        found.ok_or_else(|| BadFault::UnknownCustom {
-            name: name.to_owned(),
-            known: known(),
-        })
+            .map(|(_, custom)| custom)
     }
 }

@@ -33,65 +33,74 @@ use super::schedule::{Action, Event, Harm, Target};
 pub struct Fault {
     /// A seed in the action is a placeholder. Each step draws its own.
     pub(super) action: Action,
-    /// Whether this stands for the default faults, which depend on the test. The action then means
-    /// nothing.
+    /// Whether this is a placeholder for the default faults, which depend on the test. The action
+    /// then means nothing.
     pub(super) is_defaults: bool,
     pub(super) is_torn: bool,
     pub(super) stops_node: bool,
     pub(super) custom: Option<Custom>,
     pub(super) aim: Aim,
     pub(super) lasting: Option<Range<Duration>>,
+    /// The event for which the fault waits, if it has a trigger.
     pub(super) event: Option<Event>,
+    /// The time between that event and the fault.
     pub(super) delay: Option<Range<Duration>>,
 }
 
+/// How the nodes of a fault are chosen.
 #[derive(Clone, Debug)]
 pub(super) enum Aim {
-    /// The test has chosen none: one random node, half of them for a partition, or the node of the
-    /// event.
+    /// The test has chosen no target. The fault hits one random node, half of the nodes if it is a
+    /// partition, or the node of the event if it has a trigger.
     Usual,
+    /// So many random nodes.
     Any(usize),
     Fixed(Target),
-    /// The node with this role, or a random one while the role is vacant.
+    /// The node with this role, or a random node while the role is vacant.
     Preferably(String),
 }
 
 impl Fault {
     fn new(action: Action) -> Self {
-        let (custom, lasting, event, delay) = Default::default();
         Self {
             action,
             is_defaults: false,
             is_torn: false,
             stops_node: false,
-            custom,
+            custom: None,
             aim: Aim::Usual,
-            lasting,
-            event,
-            delay,
+            lasting: None,
+            event: None,
+            delay: None,
         }
     }
 
+    /// Whether the fault takes turns in its lane, and waits for no event.
+    pub(super) fn is_timed(&self) -> bool {
+        self.event.is_none()
+    }
+
+    /// Makes the fault follow its event at once, so that it can hold a sync.
+    pub(super) fn without_delay(self) -> Self {
+        self.after(Duration::ZERO..Duration::ZERO)
+    }
+
+    /// Returns the role at which the fault aims.
     pub(super) fn role(&self) -> Option<&str> {
-        if let Aim::Fixed(Target::Role(role)) | Aim::Preferably(role) = &self.aim {
-            Some(role)
-        } else {
-            None
+        match &self.aim {
+            Aim::Fixed(Target::Role(role)) | Aim::Preferably(role) => Some(role),
+            _ => None,
         }
     }
 
     /// Returns the name and the definition of a custom fault.
-    pub(super) fn definition(&self) -> Option<(&str, Custom)> {
+    pub(super) fn custom_definition(&self) -> Option<(&str, Custom)> {
         let Action::Custom(name) = &self.action else {
             return None;
         };
-        Some((
-            name,
-            Custom {
-                stops_node: self.stops_node,
-                ..self.custom.clone()?
-            },
-        ))
+        let mut custom = self.custom.clone()?;
+        custom.stops_node = self.stops_node;
+        Some((name, custom))
     }
 
     /// Stands for all faults of a nemesis that [lists none](super::Nemesis::faults), so that you
@@ -122,8 +131,8 @@ impl Fault {
     /// used up. `share` is above 0 and below 1.
     ///
     /// In each period of 100 ms, the nemesis [pauses](Peer::pause) the nodes and their descendants
-    /// for the rest of that period. Stopping and resuming take a few milliseconds, so a very small
-    /// share is exceeded.
+    /// for the rest of that period. Stopping and resuming take a few milliseconds, so with a very
+    /// small `share` the nodes run for longer than it says.
     pub fn slow(share: f64) -> Self {
         Self::new(Action::Slow(share))
     }
@@ -139,8 +148,8 @@ impl Fault {
         Self::new(Action::DelaySyncs(delay))
     }
 
-    /// Lets this time [pass](peer_runtime::Clock::skip) on the nodes, so that their leases and
-    /// time-outs end early. Needs `clocks`.
+    /// Lets the time `by` [pass](peer_runtime::Clock::skip) at once on the nodes, so that their
+    /// leases and time-outs end early. Needs `clocks`.
     ///
     /// The end of the fault undoes nothing. So the skips of a node add up, and its wall clock stays
     /// ahead of the others.
@@ -341,8 +350,8 @@ impl Fault {
     /// Such a *trigger* takes no turn in its lane: it waits during the whole run, and overlaps the
     /// other faults. So that the cluster can recover, it fires only one to three times in a row,
     /// and is armed again after one gap and one duration of the fault. It does not fire again for a
-    /// node that it is still affecting. While no other fault is in effect, its duration adds to
-    /// that of the run.
+    /// node that it is still affecting. If it fires while no other fault is in effect, the run
+    /// takes longer by its duration.
     ///
     /// The text is case-sensitive, and colour codes in the line do not count. The line must be
     /// printed after the run has begun, on standard output or standard error. A test that passes
@@ -364,8 +373,9 @@ impl Fault {
     /// [delay](Self::after), a [custom](Self::custom) fault, a fault on a [role](Self::of), a
     /// `pause`, `slow` or `skip_clock`.
     ///
-    /// A seed that this release has not chosen, such as 7, draws a delay of up to 50 ms. To hold
-    /// the sync with any seed, add `.after(Duration::ZERO..Duration::ZERO)`.
+    /// With a seed that this release has not chosen, such as 7, the fault has a random delay of up
+    /// to 50 ms, and so does not hold the sync. To hold the sync with any seed, add
+    /// `.after(Duration::ZERO..Duration::ZERO)`.
     pub fn when_synced(self, pattern: impl Into<String>) -> Self {
         Self {
             event: Some(Event::Sync(Moment::After, pattern.into())),

@@ -1,525 +1,192 @@
 //! Parses a schedule file, which a test report wrote or a user edited.
+//!
+//! ```text
+//! peer schedule 6           the header, with the version of the format
+//! repeat 3                  settings, before the first fault
+//! wait 1s                   a gap
+//! start isolate 0 for 5s    a fault; with `start`, the next line does not wait for its end
+//! wait 2s
+//! kill 1 for 1s             a fault that begins 2 s after `isolate` has begun
+//! end                       the last line, whose lack shows that a file is incomplete
+//! ```
+//!
+//! This file parses the sequence of lines, `step` parses a fault, and `values` parses durations and
+//! numbers. The parser accepts what people type and editors save: any case, `-` for `_`, a space
+//! before a unit, and all kinds of line ends. Any known version in the header allows all lines.
+
+mod error;
+mod step;
+mod values;
 
 use std::time::Duration;
 
-use peer_base::text::truncate;
-use peer_base::util::setting;
-use peer_disk::Moment;
-use peer_report::facts::clock_fault::ClockFault;
-
+use self::error::{LineError, ParseError};
 use super::bad_fault::BadFault;
-use super::schedule::{
-    Action, Event, Harm, Holder, LONGEST, MAGIC, Schedule, Step, Target, Trigger, VERSIONS,
-    is_role, last_aimed,
-};
-use super::words::{self, QuoteError, Word};
+use super::schedule::{HEADER, Schedule, Step, Target, VERSIONS, same_node_origin};
+use super::words::{self, Word};
 
-/// The maximum number of bytes of a line that an error message quotes.
-const QUOTED: usize = 80;
-/// The maximum of `repeat` and `client_pace`.
-const MOST_TIMES: u32 = 1_000;
-
-/// Why a schedule is refused. Every message begins with a line number.
-#[derive(Debug, PartialEq, thiserror::Error)]
-pub(crate) enum ParseError {
-    #[error("line {number}, `{}`: {why}", truncate::prefix(.text, QUOTED))]
-    Line {
-        number: usize,
-        text: String,
-        why: Mistake,
-    },
-    #[error("line {last}: the schedule is incomplete; the last line must be `end`")]
-    Incomplete { last: usize },
-}
-
-/// What is wrong with one line.
-#[derive(Debug, PartialEq, thiserror::Error)]
-pub(crate) enum Mistake {
-    /// A broken rule that needs no further facts.
-    #[error("{0}")]
-    Rule(&'static str),
-    #[error("{rule}; it is missing")]
-    Missing { rule: String },
-    #[error("{rule}, not `{}`", truncate::prefix(.text, QUOTED))]
-    Value { rule: String, text: String },
-    #[error("a schedule must begin with `{MAGIC} {}`", VERSIONS[0])]
-    NoHeader,
-    #[error("this release of `peer` reads only version {}", VERSIONS.join(" or "))]
-    Version,
-    #[error("`{0}` applies to the whole schedule, so write it once, before the first fault")]
-    MisplacedSetting(String),
-    #[error(transparent)]
-    Quote(#[from] QuoteError),
-    #[error(transparent)]
-    Fault(#[from] BadFault),
-}
+const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// Parses a schedule. `check` returns an error for a step that the test cannot run.
 pub(crate) fn parse(
     text: &str,
     check: impl Fn(&Step) -> Result<(), BadFault>,
 ) -> Result<Schedule, ParseError> {
-    let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
-    let (mut parser, mut last) = (Parser::default(), 1);
+    let text = text
+        .trim_start_matches(BYTE_ORDER_MARK)
+        .replace("\r\n", "\n");
+    let mut parser = Parser::default();
+    let mut last_number = 1;
+
     for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
-        let refuse = |line: &str, why| ParseError::Line {
-            number,
-            text: line.trim().to_owned(),
-            why,
-        };
-        let (words, code) = words::split(line).map_err(|why| refuse(line, why.into()))?;
-        if !words.is_empty() {
-            parser
-                .line(&words, &check)
-                .map_err(|why| refuse(code, why))?;
-            last = number;
+        let split =
+            words::split(line).map_err(|why| ParseError::in_line(number, line, why.into()))?;
+        if split.words.is_empty() {
+            continue;
         }
+        parser
+            .parse_line(&split.words, &check)
+            .map_err(|why| ParseError::in_line(number, split.without_comment, why))?;
+        last_number = number;
     }
+
     if parser.has_ended {
         Ok(parser.schedule)
     } else {
-        Err(ParseError::Incomplete { last })
+        Err(ParseError::Incomplete { last: last_number })
     }
 }
 
 #[derive(Default)]
 struct Parser {
     schedule: Schedule,
-    /// The time at which the last fault line handed over to the next line.
+    /// The time from which the next wait counts: the end of the last fault, or its beginning if its
+    /// line has `start`.
     now: Duration,
-    /// The sum of the waits since that line.
+    /// The sum of the waits since the last fault line.
     wait: Duration,
-    has_begun: bool,
+    has_header: bool,
     has_ended: bool,
 }
 
 impl Parser {
-    fn line(
+    /// Parses a line that is not empty.
+    fn parse_line(
         &mut self,
         line: &[Word],
         check: impl Fn(&Step) -> Result<(), BadFault>,
-    ) -> Result<(), Mistake> {
-        let words = words::keywords(line);
-        match &words[..] {
-            _ if self.has_ended => return Err(Mistake::Rule("only comments may follow `end`")),
-            _ if !self.has_begun => match words.join(" ").strip_prefix(MAGIC).map(str::trim) {
-                Some(version) if VERSIONS.contains(&version) => self.has_begun = true,
-                Some(_) => return Err(Mistake::Version),
-                None => return Err(Mistake::NoHeader),
-            },
+    ) -> Result<(), LineError> {
+        let keywords = words::keywords(line);
+        if self.has_ended {
+            return Err(LineError::Rule("only comments may follow `end`"));
+        }
+        if !self.has_header {
+            check_header(&keywords)?;
+            self.has_header = true;
+            return Ok(());
+        }
+
+        match &keywords[..] {
             ["end"] => {
                 self.schedule.rest = (self.now + self.wait).saturating_sub(self.schedule.end());
                 self.has_ended = true;
             }
-            ["wait", words @ ..] => self.wait = limited(self.wait + time(&words.join(" "))?)?,
-            [
-                "repeat" | "client_patience" | "client-patience" | "client_pace" | "client-pace",
-                rest @ ..,
-            ] => {
-                self.setting(&words[0].replace('-', "_"), rest)?;
+            ["wait", duration @ ..] => {
+                let total = self.wait + values::parse_duration(duration)?;
+                self.wait = values::check_duration_limit(total)?;
             }
+            [
+                name @ ("repeat" | "client_patience" | "client-patience" | "client_pace"
+                | "client-pace"),
+                value @ ..,
+            ] => self.parse_setting(&name.replace('-', "_"), value)?,
             ["start"] | ["start", "wait" | "end" | "start", ..] => {
-                return Err(Mistake::Rule(
+                return Err(LineError::Rule(
                     "a fault must follow `start`, as in `start kill 0 for 2s`",
                 ));
             }
+            ["start", ..] => {
+                let step = self.parse_fault(&line[1..], check)?;
+                self.add_step(step.at, step);
+            }
             _ => {
-                let goes_on = words[0] == "start";
-                let step = step(
-                    &line[usize::from(goes_on)..],
-                    self.now + std::mem::take(&mut self.wait),
-                )?;
-                check(&Step {
-                    target: self.resolved(&step)?,
-                    ..step.clone()
-                })?;
-                self.now = if goes_on { step.at } else { step.end() };
-                self.schedule.steps.push(step);
+                let step = self.parse_fault(line, check)?;
+                self.add_step(step.end(), step);
             }
         }
         Ok(())
     }
 
-    fn setting(&mut self, name: &str, value: &[&str]) -> Result<(), Mistake> {
-        let Schedule {
-            steps,
-            repeat,
-            clients,
-            ..
-        } = &mut self.schedule;
-        let is_again = match name {
-            "repeat" => repeat.replace(times(value)?).is_some(),
-            "client_pace" => clients.pace.replace(times(value)?).is_some(),
-            _ => clients.patience.replace(time(&value.join(" "))?).is_some(),
+    fn parse_setting(&mut self, name: &str, value: &[&str]) -> Result<(), LineError> {
+        let schedule = &mut self.schedule;
+        let was_set = match name {
+            "repeat" => {
+                let passes = values::parse_factor(value)?;
+                schedule.repeat.replace(passes).is_some()
+            }
+            "client_pace" => {
+                let pace = values::parse_factor(value)?;
+                schedule.clients.pace.replace(pace).is_some()
+            }
+            _ => {
+                let patience = values::parse_duration(value)?;
+                schedule.clients.patience.replace(patience).is_some()
+            }
         };
-        if is_again || !steps.is_empty() {
-            return Err(Mistake::MisplacedSetting(name.to_owned()));
+
+        if was_set || !schedule.steps.is_empty() {
+            return Err(LineError::MisplacedSetting(name.to_owned()));
         }
         Ok(())
     }
 
-    /// Returns the target of a new step, or the one for which its `same node` stands.
-    fn resolved(&self, step: &Step) -> Result<Target, Mistake> {
-        match step.target {
-            Target::Same if step.trigger.is_some() => Err(Mistake::Rule(
+    /// Parses a fault, and checks that the test can run it.
+    fn parse_fault(
+        &self,
+        line: &[Word],
+        check: impl Fn(&Step) -> Result<(), BadFault>,
+    ) -> Result<Step, LineError> {
+        let step = step::parse_step(line, self.now + self.wait)?;
+        let target = self.resolve_same_node(&step)?;
+        check(&step.aimed_at(target))?;
+        Ok(step)
+    }
+
+    /// Adds a step. The wait of the following lines counts from `next_wait_from`.
+    fn add_step(&mut self, next_wait_from: Duration, step: Step) {
+        self.now = next_wait_from;
+        self.wait = Duration::ZERO;
+        self.schedule.steps.push(step);
+    }
+
+    /// Returns the target of a new step, or the target for which its `same node` stands.
+    fn resolve_same_node(&self, step: &Step) -> Result<Target, LineError> {
+        if step.target != Target::Same {
+            return Ok(step.target.clone());
+        }
+        if step.trigger.is_some() {
+            return Err(LineError::Rule(
                 "a trigger cannot aim at `same node`; write `it`",
+            ));
+        }
+
+        match same_node_origin(&self.schedule.steps) {
+            Some(origin) => Ok(origin.target.clone()),
+            None => Err(LineError::Rule(
+                "`same node` needs an earlier fault without `when`",
             )),
-            Target::Same => Ok(last_aimed(&self.schedule.steps)
-                .ok_or(Mistake::Rule(
-                    "`same node` needs an earlier fault without `when`",
-                ))?
-                .target
-                .clone()),
-            _ => Ok(step.target.clone()),
         }
     }
 }
 
-fn times(words: &[&str]) -> Result<u32, Mistake> {
-    let text = words.join(" ");
-    let number = ["times", "x", "\u{d7}"]
-        .iter()
-        .find_map(|unit| text.strip_suffix(unit))
-        .unwrap_or(&text);
-    let number = number
-        .trim()
-        .parse()
-        .ok()
-        .filter(|number| (1..=MOST_TIMES).contains(number));
-    number.ok_or_else(|| {
-        broken(
-            &format!("a whole number from 1 to {MOST_TIMES} must follow"),
-            &text,
-        )
-    })
-}
-
-fn step(line: &[Word], at: Duration) -> Result<Step, Mistake> {
-    let words = words::keywords(line);
-    let name = words
-        .first()
-        .map(|name| name.replace('-', "_"))
-        .unwrap_or_default();
-    let end = words.iter().position(|word| *word == "for");
-    if end.is_some_and(|end| {
-        words[end..]
-            .iter()
-            .take_while(|word| !["when", "where"].contains(word))
-            .any(|word| ["when_synced", "when_syncing"].contains(&&*word.replace('-', "_")))
-    }) {
-        return Err(Mistake::Rule(
-            "write `when synced` or `when syncing` as two words",
-        ));
-    }
-    let mut rest = words.get(1..end.unwrap_or(words.len())).unwrap_or_default();
-    let action = match &*name {
-        "kill" => Action::Kill,
-        "pause" => Action::Pause,
-        "slow" => Action::Slow(take_share(&mut rest)?),
-        "power_off" => Action::PowerOff,
-        "torn_power_off" => Action::TornPowerOff(take_seed(&mut rest, "the target")?),
-        "isolate" => Action::Isolate,
-        "partition" => Action::Partition,
-        "mute" => Action::Mute,
-        "ring" => Action::Ring,
-        "delay_syncs" => Action::DelaySyncs(limited(take_time(&mut rest)?)?),
-        "delay" => Action::Delay(limited(take_time(&mut rest)?)?),
-        "skip_clock" => clock(ClockFault::Skip(take_time(&mut rest)?))?,
-        "advance_clock" => clock(ClockFault::Advance(take_time(&mut rest)?))?,
-        "set_back_clock" => clock(ClockFault::SetBack(take_time(&mut rest)?))?,
-        "drift_clock" => clock(ClockFault::Drift(take_rate(&mut rest)?))?,
-        "strobe_clock" => {
-            let by = take_time(&mut rest)?;
-            let rule =
-                "`every` and a period must follow the jump, as in `strobe_clock 2s every 10ms`";
-            rest = rest.strip_prefix(&["every"]).ok_or(Mistake::Rule(rule))?;
-            clock(ClockFault::Strobe {
-                by,
-                period: take_time(&mut rest)?,
-            })?
-        }
-        "loss" => Action::Loss(take_share(&mut rest)?),
-        "flip_bit" | "truncate" => {
-            let harm = if name == "truncate" {
-                Harm::Truncate
-            } else {
-                Harm::FlipBit
-            };
-            let seed = take_seed(&mut rest, "the pattern")?;
-            rest.split_off_first().ok_or(Mistake::Rule(
-                "a pattern such as `\"*.log\"` must follow the seed",
-            ))?;
-            Action::Damage {
-                harm,
-                seed,
-                pattern: line[2].text.clone(),
-            }
-        }
-        "custom" => {
-            rest.split_off_first()
-                .ok_or(Mistake::Rule("the name of the fault must follow `custom`"))?;
-            Action::Custom(line[1].text.clone())
-        }
-        _ => {
-            let rule = "a line must begin with wait, kill, pause, slow SHARE, power_off, \
-                        torn_power_off SEED, delay_syncs TIME, isolate, partition, mute, ring, \
-                        delay TIME, loss SHARE, flip_bit SEED PATTERN, truncate SEED PATTERN, \
-                        advance_clock TIME, set_back_clock TIME, drift_clock RATE, strobe_clock \
-                        TIME every TIME, skip_clock TIME, custom NAME, repeat, client_patience, \
-                        client_pace, start or end";
-            return Err(Mistake::Rule(rule));
-        }
-    };
-    let end = end.ok_or(Mistake::Rule(
-        "a fault line must end with its duration, such as `for 2s`",
-    ))?;
-    // `0 1,2` looks like two sides, but would be read as one.
-    let has_gap = rest
-        .windows(2)
-        .any(|it| !it[0].ends_with(',') && !it[1].starts_with(','));
-    if action == Action::Partition && has_gap && rest.concat().contains(',') {
-        let rule = "the target must be one list of ranks, such as `0,2`; the other nodes are the \
-                    other side";
-        return Err(broken(rule, &rest.join(" ")));
-    }
-    if rest.len() > 1 && rest.iter().any(|word| ["when", "where"].contains(word)) {
-        return Err(Mistake::Rule(
-            "the duration must come first, as in `kill it for 1s when \"ready\"`",
-        ));
-    }
-    let mut target = target(rest)?;
-    match &mut target {
-        Target::Ranks(ranks) if action != Action::Ring => {
-            ranks.sort_unstable();
-            ranks.dedup();
-        }
-        _ => {}
-    }
-    let clause = (end..words.len())
-        .find(|at| ["when", "where"].contains(&words[*at]))
-        .unwrap_or(words.len());
-    let lasting = time(&words[end + 1..clause].join(" "))?;
-    let (trigger, holders) = match words.get(clause) {
-        Some(&"when") => (Some(trigger(&line[clause + 1..])?), Vec::new()),
-        Some(_) if matches!(target, Target::Ranks(_)) => (None, holders(&words[clause + 1..])?),
-        Some(_) => {
-            return Err(Mistake::Rule(
-                "`where` needs ranks as the target, as in `kill 2 for 1s where leader is 2`",
-            ));
-        }
-        None => (None, Vec::new()),
-    };
-    if trigger.is_some() && rest == ["it"] {
-        target = Target::Source;
-    }
-    Ok(Step {
-        at,
-        action,
-        target,
-        lasting,
-        trigger,
-        holders,
-    })
-}
-
-fn clock(fault: ClockFault) -> Result<Action, BadFault> {
-    fault
-        .check()
-        .map(|()| Action::Clock(fault))
-        .map_err(BadFault::Clock)
-}
-
-/// Parses the words after `when`.
-fn trigger(line: &[Word]) -> Result<Trigger, Mistake> {
-    let words = words::keywords(line);
-    let (event, rest) = match (&words[..], line) {
-        (["synced", _, rest @ ..], [_, pattern, ..]) => {
-            (Event::Sync(Moment::After, pattern.text.clone()), rest)
-        }
-        // Without a pattern, `syncing` is the text of a line, as it is in version 4.
-        (["syncing", next, rest @ ..], [_, pattern, ..]) if *next != "after" => {
-            (Event::Sync(Moment::Before, pattern.text.clone()), rest)
-        }
-        (["synced"], _) => {
-            return Err(Mistake::Rule(
-                "a pattern such as `\"wal/*\"` must follow `synced`",
-            ));
-        }
-        ([_, rest @ ..], [text, ..]) => (Event::Line(text.text.clone()), rest),
-        _ => {
-            return Err(Mistake::Rule(
-                "the text of a log line must follow `when`, as in `when \"became leader\"`",
-            ));
-        }
-    };
-    let delay = match rest {
-        [] => Duration::ZERO,
-        ["after", delay @ ..] => time(&delay.join(" "))?,
-        _ if ["sync", "syncs", "fsync"].contains(&words[0]) => {
-            return Err(Mistake::Rule(
-                "write `when syncing` or `when synced` before a pattern",
-            ));
-        }
-        _ => {
-            let rule = "put a text of several words in quotes; only a delay such as `after 30ms` \
-                        may follow it";
-            return Err(broken(rule, &rest.join(" ")));
-        }
-    };
-    Ok(Trigger { event, delay })
-}
-
-/// Parses the words after `where`.
-fn holders(words: &[&str]) -> Result<Vec<Holder>, Mistake> {
-    let holder = |words: &[&str]| match *words {
-        [role, "is", rank] | [role, "is", rank, "and"] if is_role(role) => Some(Holder {
-            role: role.to_owned(),
-            rank: rank.parse().ok()?,
-        }),
-        _ => None,
-    };
-    let holders = words
-        .chunks(4)
-        .map(holder)
-        .collect::<Option<Vec<_>>>()
-        .filter(|_| words.len() % 4 == 3);
-    holders.ok_or_else(|| {
-        broken(
-            "roles and ranks must follow `where`, as in `leader is 2 and spare is 0`",
-            &words.join(" "),
-        )
-    })
-}
-
-/// Consumes a duration from the start of `words`. The duration may have several parts, and a space
-/// before each unit.
-fn take_time(words: &mut &[&str]) -> Result<Duration, Mistake> {
-    let is_part = |part: &[&str]| {
-        let is_whole = part[0].ends_with(char::is_alphabetic) == (part.len() == 1);
-        is_whole
-            && part[part.len() - 1].ends_with(char::is_alphabetic)
-            && duration(&part.join(" ")).is_some()
-    };
-    let mut taken = 0;
-    while let Some(part) = [1, 2]
-        .into_iter()
-        .find_map(|count| words.get(taken..taken + count).filter(|it| is_part(it)))
-    {
-        taken += part.len();
-    }
-    let (text, rest) = words.split_at(taken.max(1).min(words.len()));
-    *words = rest;
-    unlimited_time(&text.join(" "))
-}
-
-/// Consumes a fraction or a percentage from the start of `words`. A space before `%` is allowed.
-fn take_share(words: &mut &[&str]) -> Result<f64, Mistake> {
-    let (text, rest) = words.split_at(if words.get(1) == Some(&"%") {
-        2
+fn check_header(keywords: &[&str]) -> Result<(), LineError> {
+    let line = keywords.join(" ");
+    let version = line.strip_prefix(HEADER).ok_or(LineError::NoHeader)?;
+    if VERSIONS.contains(&version.trim()) {
+        Ok(())
     } else {
-        words.len().min(1)
-    });
-    *words = rest;
-    share(&text.concat())
-}
-
-fn take_rate(words: &mut &[&str]) -> Result<f64, Mistake> {
-    let text = words.split_off_first().copied().unwrap_or_default();
-    let rate = text.strip_suffix(['x', '\u{d7}']).unwrap_or(text).parse();
-    rate.map_err(|_| {
-        broken(
-            "a rate is a factor, such as `1.05` for a clock that is 5 % fast",
-            text,
-        )
-    })
-}
-
-fn take_seed(words: &mut &[&str], next: &str) -> Result<u64, Mistake> {
-    let text = words.split_off_first().copied().unwrap_or_default();
-    text.parse().map_err(|_| {
-        broken(
-            &format!("a seed must come before {next}, and is a whole number such as `7`"),
-            text,
-        )
-    })
-}
-
-/// Returns the error for a `text` that violates `rule`.
-fn broken(rule: &str, text: &str) -> Mistake {
-    let rule = rule.to_owned();
-    if text.is_empty() {
-        Mistake::Missing { rule }
-    } else {
-        Mistake::Value {
-            rule,
-            text: text.to_owned(),
-        }
+        Err(LineError::UnknownVersion)
     }
-}
-
-fn target(words: &[&str]) -> Result<Target, Mistake> {
-    match words {
-        ["all"] => Ok(Target::All),
-        ["same", "node" | "nodes"] => Ok(Target::Same),
-        [name] if is_role(name) => Ok(Target::Role((*name).to_owned())),
-        _ => {
-            let ranks = words
-                .iter()
-                .flat_map(|word| word.split(','))
-                .filter(|rank| !rank.is_empty());
-            let ranks: Option<Vec<usize>> = ranks.map(|rank| rank.parse().ok()).collect();
-            let ranks = ranks.filter(|ranks| !ranks.is_empty()).map(Target::Ranks);
-            ranks.ok_or_else(|| {
-                broken(
-                    "the target must be `all`, a role, or ranks such as `0,2`",
-                    &words.join(" "),
-                )
-            })
-        }
-    }
-}
-
-fn time(text: &str) -> Result<Duration, Mistake> {
-    limited(unlimited_time(text)?)
-}
-
-fn unlimited_time(text: &str) -> Result<Duration, Mistake> {
-    duration(text).ok_or_else(|| {
-        broken(
-            "a time is a number with a unit, such as `500ms` or `1.5s`",
-            text,
-        )
-    })
-}
-
-fn duration(text: &str) -> Option<Duration> {
-    // Accept both the micro sign and the Greek letter mu.
-    setting::parse_time_with_units(&text.replace(['\u{b5}', '\u{3bc}'], "u"))
-}
-
-fn limited(time: Duration) -> Result<Duration, Mistake> {
-    if time <= LONGEST {
-        Ok(time)
-    } else {
-        Err(Mistake::Rule("the duration exceeds the maximum of 7 days"))
-    }
-}
-
-fn share(text: &str) -> Result<f64, Mistake> {
-    let (number, whole) = text
-        .strip_suffix('%')
-        .map_or((text, 1.0), |percent| (percent, 100.0));
-    let share = number
-        .parse()
-        .ok()
-        .map(|number: f64| number / whole)
-        .filter(|share| (0.0..=1.0).contains(share));
-    share.ok_or_else(|| {
-        broken(
-            "a share must be between 0 and 1, such as `0.1` or `10%`",
-            text,
-        )
-    })
 }
 
 /// A schedule with every kind of line in format version 1. Later releases must still be able to
@@ -788,7 +455,7 @@ mod tests {
             assert!(
                 read_line(lines)
                     .unwrap()
-                    .starts_with(&format!("{MAGIC} {version}\n")),
+                    .starts_with(&format!("{HEADER} {version}\n")),
                 "{lines}"
             );
         }

@@ -3,19 +3,21 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::schedule::{Action, Schedule, Step, Target};
+use super::schedule::{Action, Schedule, Step};
 
+/// One run of a step. A schedule with several passes has several injections for each step.
 #[derive(Clone, Debug)]
 pub(crate) struct Injection {
     /// The index of the step in its schedule.
     pub(super) index: usize,
-    /// The step that repeats the fault.
+    /// The step as it was played, with the ranks and roles that a replay needs.
     pub(super) played: Step,
-    /// The roles that its nodes held, as far as they are known.
+    /// The roles that the hit nodes held, as far as they are known.
     pub(super) roles: Vec<String>,
+    /// The ranks of the hit nodes.
     pub(super) ranks: Vec<usize>,
-    /// Whether it was aimed at all nodes, perhaps as the same nodes as another fault.
-    pub(super) is_of_all: bool,
+    /// Whether the fault was aimed at all nodes, either directly or through `same node`.
+    pub(super) targets_all: bool,
     /// False if the fault found nothing to act on, or has not acted yet.
     pub(super) took_effect: bool,
     /// This time and `healed` count from the start of the attempt.
@@ -24,35 +26,35 @@ pub(crate) struct Injection {
 }
 
 impl Injection {
-    /// Whether the fault has certainly done nothing. Other kinds of faults can fail a run before
-    /// they take effect, as a custom one does with an error.
+    /// Whether the fault has certainly done nothing.
     pub(super) fn was_idle(&self) -> bool {
+        // Other kinds of faults can fail a run before they take effect, as a custom fault does when
+        // its function returns an error.
         let action = &self.played.action;
-        self.healed.is_some()
-            && !self.took_effect
-            && (action.is_of_network() || *action == Action::Pause)
+        let is_harmless_without_effect = action.is_network_fault() || *action == Action::Pause;
+        self.healed.is_some() && !self.took_effect && is_harmless_without_effect
     }
 
     /// Names the fault, the roles of its nodes and its event. The latter two may be empty.
     pub(crate) fn circumstances(&self) -> [String; 3] {
-        let fault = self.played.action.configured() + if self.is_of_all { " all" } else { "" };
-        [
-            fault,
-            self.roles.join(", "),
-            self.played
-                .event()
-                .map(ToString::to_string)
-                .unwrap_or_default(),
-        ]
+        let mut fault = self.played.action.configured();
+        if self.targets_all {
+            fault.push_str(" all");
+        }
+        let roles = self.roles.join(", ");
+        let event = self.played.event().map(ToString::to_string);
+        [fault, roles, event.unwrap_or_default()]
     }
 }
 
-/// Returns the schedule that repeats the injected faults of `planned`.
-pub(super) fn played(planned: &Schedule, injected: &[Injection]) -> Schedule {
-    let steps: BTreeMap<usize, Step> = injected
-        .iter()
-        .map(|it| (it.index, it.played.clone()))
-        .collect();
+/// Returns the schedule that repeats the injected faults of `planned`. A step that ran in several
+/// passes appears as it was last played.
+pub(super) fn played_schedule(planned: &Schedule, injected: &[Injection]) -> Schedule {
+    let mut steps = BTreeMap::new();
+    for injection in injected {
+        steps.insert(injection.index, injection.played.clone());
+    }
+
     let rest = planned.rest_after(steps.keys().copied());
     Schedule {
         steps: steps.into_values().collect(),
@@ -61,27 +63,31 @@ pub(super) fn played(planned: &Schedule, injected: &[Injection]) -> Schedule {
     }
 }
 
-/// Returns the faults that may have caused a failure at `time`, in the order in which they last
-/// began.
-pub(super) fn suspects(injected: &[Injection], time: Duration) -> Vec<Injection> {
-    let early = injected
-        .iter()
-        .filter(|it| it.began < time && !it.was_idle());
-    let mut suspects =
-        Vec::from_iter(BTreeMap::from_iter(early.map(|it| (it.index, it.clone()))).into_values());
-    suspects.sort_by_key(|it| it.began);
+/// Returns the faults that may have caused a failure at `failed_at`. Each step appears once, and
+/// the order is that in which the steps last began.
+pub(super) fn suspects(injected: &[Injection], failed_at: Duration) -> Vec<Injection> {
+    let mut last_by_step = BTreeMap::new();
+    for injection in injected {
+        if injection.began < failed_at && !injection.was_idle() {
+            last_by_step.insert(injection.index, injection);
+        }
+    }
+
+    let mut suspects: Vec<Injection> = last_by_step.into_values().cloned().collect();
+    suspects.sort_by_key(|suspect| suspect.began);
     suspects
 }
 
-/// Whether faults of two lanes have overlapped.
-pub(super) fn has_overlap(injected: &[Injection]) -> bool {
-    let timed = injected
+/// Whether faults of two lanes have overlapped. Triggers and steps on the `same node` do not count,
+/// because they overlap other faults even with a single lane.
+pub(super) fn have_lanes_overlapped(injected: &[Injection]) -> bool {
+    let lane_faults: Vec<&Injection> = injected
         .iter()
-        .filter(|it| it.played.trigger.is_none() && it.played.target != Target::Same);
-    timed
-        .clone()
-        .zip(timed.skip(1))
-        .any(|(one, next)| one.healed.is_some_and(|healed| next.began < healed))
+        .filter(|injection| injection.played.is_independent())
+        .collect();
+    lane_faults
+        .windows(2)
+        .any(|pair| pair[0].healed.is_some_and(|healed| pair[1].began < healed))
 }
 
 #[cfg(test)]
@@ -95,7 +101,7 @@ impl Injection {
             played,
             roles: Vec::new(),
             ranks: vec![0],
-            is_of_all: false,
+            targets_all: false,
             took_effect: true,
             began,
             healed,
@@ -119,15 +125,13 @@ mod tests {
         let injected = [(2, 1), (1, 2), (2, 3)]
             .map(|(index, began)| Injection::example(&planned, index, Duration::from_secs(began)));
         assert_eq!(
-            played(&planned, &injected),
+            played_schedule(&planned, &injected),
             read("kill it for 1s when b\nwait 1s\npause 0 for 1s\nwait 5s")
         );
-        let before = |second| {
-            Vec::from_iter(
-                suspects(&injected, Duration::from_secs(second))
-                    .iter()
-                    .map(|it| it.index),
-            )
+
+        let before = |second| -> Vec<usize> {
+            let suspects = suspects(&injected, Duration::from_secs(second));
+            suspects.iter().map(|suspect| suspect.index).collect()
         };
         assert_eq!([1, 3, 4].map(before), [vec![], vec![2, 1], vec![1, 2]]);
     }

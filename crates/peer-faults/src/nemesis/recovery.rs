@@ -18,18 +18,22 @@ use peer_runtime::verdicts::warning::Warning;
 
 use super::nodes::evidence::{Evidence, error};
 use super::trial::Trial;
-use crate::history::{Changes, Manner, violation};
+use crate::history::{Changes, Manner, Recording, violation};
 
 /// How many operations of each history must succeed between two episodes, unless the test sets
 /// another number.
-pub(super) const PROGRESS: usize = 20;
-/// How long the end of a run waits for the last client to succeed, after the others have, if that
-/// is only a warning.
-const LAST_CLIENT: Duration = Duration::from_secs(3);
+pub(super) const DEFAULT_PROGRESS: usize = 20;
+/// How long the end of a run waits for the last client to succeed after the others have. This
+/// applies only if a silent client is a warning, and does not fail the test.
+const SILENT_CLIENT_GRACE: Duration = Duration::from_secs(3);
+/// So many changes must fail before the cluster counts as accepting none. One failure proves
+/// nothing, because its connection may have broken during the fault.
+const MIN_FAILED_CHANGES: usize = 2;
 
 pub(super) struct Recovery {
     /// How many operations must succeed between two episodes.
     pub(super) operations: usize,
+    /// How long the cluster may take to recover.
     pub(super) limit: Duration,
     pub(super) trial: Arc<Trial>,
     pub(super) incidents: Arc<Incidents>,
@@ -37,183 +41,234 @@ pub(super) struct Recovery {
 
 /// The cluster did not recover in time, although no fault was in effect.
 pub(super) struct Stall {
-    lack: Lack,
+    kind: StallKind,
+    /// Why the last operation, or the last search for the role, has failed.
     last_attempt: Option<String>,
 }
 
-enum Lack {
-    Success,
+enum StallKind {
+    NoSuccess,
     /// Reads succeeded, but no operation that changes the state.
-    Change,
-    /// A node with this role.
-    Role(String),
+    NoChange,
+    /// No node had this role.
+    VacantRole(String),
 }
 
 impl Stall {
-    pub(super) fn of_role(role: &str, last_attempt: Option<String>) -> Self {
+    pub(super) fn vacant_role(role: &str, last_attempt: Option<String>) -> Self {
         Self {
-            lack: Lack::Role(role.to_owned()),
+            kind: StallKind::VacantRole(role.to_owned()),
             last_attempt,
         }
     }
 }
 
+/// Measures what the clients of a history have achieved since the beginning of a gap.
+struct ProgressMeter<'a> {
+    history: &'a dyn Recording,
+    /// How many operations had succeeded, and how many had begun, before the gap.
+    earlier_successes: usize,
+    earlier_operations: usize,
+}
+
+impl<'a> ProgressMeter<'a> {
+    /// Returns `None` if the clients of the history are not running.
+    fn start(history: &'a dyn Recording) -> Option<Self> {
+        Some(Self {
+            history,
+            earlier_successes: history.progress()?,
+            earlier_operations: history.begun(),
+        })
+    }
+
+    /// Whether `count` more operations have succeeded. Clients that have stopped owe no progress.
+    fn has_successes(&self, count: usize) -> bool {
+        let needed = self.earlier_successes.saturating_add(count);
+        self.history
+            .progress()
+            .is_none_or(|successes| successes >= needed)
+    }
+
+    /// Counts the operations since the beginning of the gap that were to change the state.
+    fn changes(&self) -> Changes {
+        self.history.changes(self.earlier_operations)
+    }
+
+    /// Whether a change of the state has succeeded, if the clients have tried any and still run.
+    fn accepts_changes(&self) -> bool {
+        let changes = self.changes();
+        let has_tried = changes.failed + changes.running > 0;
+        changes.accepted > 0 || !has_tried || self.history.progress().is_none()
+    }
+
+    /// Judges a history whose operations have not succeeded in time. A single success is enough to
+    /// avoid a stall, because a workload may be slow by design.
+    fn find_stall(&self) -> Option<Stall> {
+        let changes = self.changes();
+        let kind = if !self.has_successes(1) {
+            StallKind::NoSuccess
+        } else if changes.accepted == 0 && changes.failed >= MIN_FAILED_CHANGES {
+            StallKind::NoChange
+        } else {
+            return None;
+        };
+        Some(Stall {
+            kind,
+            last_attempt: self.history.last_error(),
+        })
+    }
+}
+
 impl Recovery {
-    /// Waits for `time`, and then until so many operations have succeeded. This ensures that every
-    /// episode hits a working cluster, even on a slow machine.
-    pub(super) async fn progress(&self, time: Duration, operations: usize) -> Result<(), Stall> {
+    /// Waits for `time`, and then until so many operations of each history have succeeded. This
+    /// ensures that every episode hits a working cluster, even on a slow machine.
+    pub(super) async fn wait_for_progress(
+        &self,
+        time: Duration,
+        operations: usize,
+    ) -> Result<(), Stall> {
         let histories = if operations == 0 {
             Vec::new()
         } else {
-            self.trial.histories.lock().clone()
+            self.histories()
         };
-        let before: Vec<_> = histories
+        let meters: Vec<_> = histories
             .iter()
-            .filter_map(|history| Some((history, history.progress()?, history.begun())))
+            .filter_map(|history| ProgressMeter::start(history.as_ref()))
             .collect();
         io_thread::sleep(time).await;
-        let since = Instant::now();
-        for (history, before, begun) in before {
-            let has_gained = |count| {
-                history
-                    .progress()
-                    .is_none_or(|now| now >= before.saturating_add(count))
-            };
-            // If the wait for the operations times out, accept a single success, because a
-            // workload may be slow by design.
-            let is_changing = || {
-                let Changes {
-                    accepted,
-                    failed,
-                    running,
-                } = history.changes(begun);
-                accepted > 0 || failed + running == 0 || history.progress().is_none()
-            };
-            if eventually(self.limit, async || has_gained(operations) && is_changing())
-                .await
-                .is_ok()
-            {
+
+        let gap_end = Instant::now();
+        for meter in meters {
+            let has_recovered = async || meter.has_successes(operations) && meter.accepts_changes();
+            if eventually(self.limit, has_recovered).await.is_ok() {
                 continue;
             }
-            let lack = match history.changes(begun) {
-                _ if !has_gained(1) => Lack::Success,
-                // One failure proves nothing, because its connection may have broken during the
-                // fault.
-                Changes {
-                    accepted: 0,
-                    failed: 2..,
-                    ..
-                } => Lack::Change,
-                _ => {
-                    let (successes, errors) = (
-                        history.progress().unwrap_or(before) - before,
-                        history.errors(begun),
-                    );
-                    if !has_gained(operations.min(PROGRESS).min(errors)) {
-                        let (operations, within) = (successes + errors, self.limit);
-                        self.incidents.raise_warning(WarningMessage::PoorRecovery {
-                            successes,
-                            operations,
-                            within,
-                        });
-                    }
-                    continue;
-                }
-            };
-            return Err(Stall {
-                lack,
-                last_attempt: history.last_error(),
-            });
+            if let Some(stall) = meter.find_stall() {
+                return Err(stall);
+            }
+            self.warn_of_poor_recovery(&meter, operations);
         }
+
         let mut slowest = self.trial.slowest_recovery.lock();
-        *slowest = since.elapsed().max(*slowest);
+        *slowest = gap_end.elapsed().max(*slowest);
         Ok(())
     }
 
-    pub(super) fn set_manner(&self, manner: Manner) {
-        self.trial
-            .histories
-            .lock()
-            .iter()
-            .for_each(|history| history.set_manner(manner));
+    /// Warns if a history has had few successes, and more errors than successes. A workload that is
+    /// only slow has few errors.
+    fn warn_of_poor_recovery(&self, meter: &ProgressMeter<'_>, wanted_successes: usize) {
+        let history = meter.history;
+        let successes = history
+            .progress()
+            .map_or(0, |total| total - meter.earlier_successes);
+        let errors = history.errors(meter.earlier_operations);
+
+        let enough_successes = wanted_successes.min(DEFAULT_PROGRESS).min(errors);
+        if !meter.has_successes(enough_successes) {
+            self.incidents.raise_warning(WarningMessage::PoorRecovery {
+                successes,
+                operations: successes + errors,
+                within: self.limit,
+            });
+        }
+    }
+
+    pub(super) fn set_client_timing(&self, timing: Manner) {
+        for history in self.trial.histories.lock().iter() {
+            history.set_manner(timing);
+        }
     }
 
     /// Tells the histories that a fault is healed, so that their clients read the old keys again.
-    pub(super) fn fault_ended(&self) {
-        self.trial
-            .histories
-            .lock()
-            .iter()
-            .for_each(|history| history.fault_ended());
+    pub(super) fn notify_fault_ended(&self) {
+        for history in self.trial.histories.lock().iter() {
+            history.fault_ended();
+        }
     }
 
-    /// Raises a caveat for each client that has not succeeded since the last faults ended at
-    /// `since`. The progress of the other clients hides such a client.
-    pub(super) async fn doubt_silent_clients(&self, since: Instant, faults: &str) {
+    /// Warns of each client that has not succeeded since `faults` were healed at `healed_at`. The
+    /// progress of the other clients would hide such a client.
+    pub(super) async fn warn_of_silent_clients(&self, healed_at: Instant, faults: &str) {
         let policy = self.incidents.policy();
-        let histories = self.trial.histories.lock().clone();
+        let histories = self.histories();
+
+        // A node may need much longer than the others, for example until TCP retransmits after a
+        // long partition. So it gets the whole recovery time if the warning would fail the test.
+        let would_fail_test = policy.is_strict && !policy.allows(Warning::History);
+        let limit = if would_fail_test {
+            self.limit
+        } else {
+            self.limit.min(SILENT_CLIENT_GRACE)
+        };
         let have_all_succeeded = async || {
             histories
                 .iter()
-                .all(|history| history.silent_clients(since).is_empty())
+                .all(|history| history.silent_clients(healed_at).is_empty())
         };
-        // A node may need much longer than the others, for example until TCP retransmits after a
-        // long partition.
-        let fails = policy.is_strict && !policy.allows(Warning::History);
-        let limit = Deadline::after(if fails {
-            self.limit
-        } else {
-            self.limit.min(LAST_CLIENT)
-        });
-        io_thread::within(limit, eventually(UNLIMITED, have_all_succeeded)).await;
-        histories.iter().for_each(|history| {
-            history.doubt_silent_clients(since, &format!("{faults} had ended"))
-        });
+        let deadline = Deadline::after(limit);
+        io_thread::within(deadline, eventually(UNLIMITED, have_all_succeeded)).await;
+
+        for history in &histories {
+            history.doubt_silent_clients(healed_at, &format!("{faults} had ended"));
+        }
     }
 
-    /// Checks the histories, and builds the error for a stall of `nodes`.
-    pub(super) async fn explain(
+    /// Builds the error for a stall of `nodes`. It also checks the histories, because the test will
+    /// not get to its own check.
+    pub(super) async fn explain_stall(
         &self,
         stall: Stall,
         evidence: &Evidence<'_>,
         nodes: &[Peer],
     ) -> Error {
-        let Stall { lack, last_attempt } = stall;
-        let what = match lack {
-            Lack::Success => "no operation succeeded".to_owned(),
-            Lack::Change => "the cluster answered reads, but accepted no change".to_owned(),
-            Lack::Role(role) => format!("no node had the role `{role}`"),
-        };
-        let when = evidence
-            .episode()
-            .map_or("before the first fault".to_owned(), |it| {
-                format!("after {it} had ended")
-            });
-        let mut lines = vec![format!(
-            "{what} within {}, {when}",
-            timeouts::format_duration(self.limit)
-        )];
-        lines.extend(last_attempt.map(|problem| format!("the last attempt: {problem}")));
-        let down = nodes
+        let mut lines = vec![self.stall_headline(&stall.kind, evidence)];
+        if let Some(problem) = stall.last_attempt {
+            lines.push(format!("the last attempt: {problem}"));
+        }
+        let down: Vec<String> = nodes
             .iter()
-            .filter(|node| node.handle.current().lifecycle.is_down());
-        let down: Vec<_> = down
+            .filter(|node| node.handle.current().lifecycle.is_down())
             .map(|node| format!("`{}`", node.handle.id().name))
             .collect();
-        lines.extend(
-            (!down.is_empty())
-                .then(|| format!("down, but not through a fault: {}", down.join(", "))),
-        );
+        if !down.is_empty() {
+            lines.push(format!(
+                "down, but not through a fault: {}",
+                down.join(", ")
+            ));
+        }
         let error = evidence.with_files(error(DetailedKind::Timeout, lines.join("\n")));
-        let histories = self.trial.histories.lock().clone();
-        for history in histories {
+
+        for history in self.histories() {
             if let Some(why) = violation(history).await {
                 return error.note(&format!("the history up to here is invalid: {why}"));
             }
         }
-        if evidence.has_destroyed_data() || down.len() == nodes.len() {
-            return error;
+
+        let may_need_more_time = !evidence.has_destroyed_data() && down.len() != nodes.len();
+        if may_need_more_time {
+            error.hint("if the cluster needs more time, raise `Nemesis::recovery`")
+        } else {
+            error
         }
-        error.hint("if the cluster needs more time, raise `Nemesis::recovery`")
+    }
+
+    fn stall_headline(&self, kind: &StallKind, evidence: &Evidence<'_>) -> String {
+        let what = match kind {
+            StallKind::NoSuccess => "no operation succeeded".to_owned(),
+            StallKind::NoChange => "the cluster answered reads, but accepted no change".to_owned(),
+            StallKind::VacantRole(role) => format!("no node had the role `{role}`"),
+        };
+        let when = match evidence.episode() {
+            Some(faults) => format!("after {faults} had ended"),
+            None => "before the first fault".to_owned(),
+        };
+        let limit = timeouts::format_duration(self.limit);
+        format!("{what} within {limit}, {when}")
+    }
+
+    /// Copies the list of histories, so that its lock is not held during a wait.
+    fn histories(&self) -> Vec<Arc<dyn Recording>> {
+        self.trial.histories.lock().clone()
     }
 }

@@ -1,6 +1,22 @@
 //! A schedule: which fault hits which nodes, when, and for how long. Its `Display` is the format of
 //! its file.
 //!
+//! A *step* is one fault in a schedule. A *timed* step begins at its place in the schedule. A step
+//! with a *trigger* is only armed there, and begins when a node prints a line or syncs a file. One
+//! *pass* plays all steps once.
+//!
+//! ```text
+//! peer schedule 4
+//! wait 1s
+//! start isolate 0 for 5s                  from 1 s to 6 s; `start` does not wait for the end
+//! wait 2s
+//! kill it for 1s when "Won" after 0ns     armed at 3 s
+//! wait 0ns
+//! pause leader for 1s                     from 3 s to 4 s
+//! wait 4s                                 the rest is the 2 s after the end of `isolate`
+//! end
+//! ```
+//!
 //! A schedule specifies the gaps between faults, not wall-clock times, because the duration of
 //! restarts and elections varies. So a slow machine injects the same faults, into a cluster that
 //! has recovered.
@@ -16,14 +32,21 @@ use super::words::quoted;
 use crate::history::Manner;
 
 /// The start of the first line of a schedule file. The format version follows it.
-pub(super) const MAGIC: &str = "peer schedule";
-/// The versions of the format. Version 2 adds `torn_power_off`. Version 3 adds `start`, `ring`,
-/// `flip_bit`, `truncate` and `custom`. Version 4 adds `slow`, `when` and `where`. Version 5 adds
-/// the faults of clocks. Version 6 adds `repeat`, `client_patience`, `client_pace`, `skip_clock`,
-/// `same node` and `when syncing`. A schedule is written in the first version that can express it.
+pub(super) const HEADER: &str = "peer schedule";
+
+/// The versions of the format. A schedule is written in the first version that can express it.
+///
+/// | version | adds |
+/// |---|---|
+/// | 2 | `torn_power_off` |
+/// | 3 | `start`, `ring`, `flip_bit`, `truncate`, `custom` |
+/// | 4 | `slow`, `when`, `where` |
+/// | 5 | the faults of clocks |
+/// | 6 | `repeat`, `client_patience`, `client_pace`, `skip_clock`, `same node`, `when syncing` |
 pub(super) const VERSIONS: [&str; 6] = ["1", "2", "3", "4", "5", "6"];
+
 /// The maximum value of a duration in a schedule, except for the jump of a clock.
-pub(super) const LONGEST: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+pub(super) const MAX_DURATION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Schedule {
@@ -31,9 +54,10 @@ pub(crate) struct Schedule {
     pub(crate) steps: Vec<Step>,
     /// The fault-free time after all faults have ended.
     pub(crate) rest: Duration,
-    /// The least number of *passes* through the steps. If it is set, further passes follow while a
-    /// fault has had no effect.
+    /// The minimum number of passes. If it is set, further passes follow while a fault has had no
+    /// effect.
     pub(super) repeat: Option<u32>,
+    /// How the schedule changes the timing of the clients.
     pub(super) clients: Manner,
 }
 
@@ -41,14 +65,14 @@ pub(crate) struct Schedule {
 pub(crate) struct Step {
     /// When the fault begins. This time counts only gaps and faults: it stands still while the
     /// nemesis waits for a restart, a role or the clients. A fault with a trigger is armed at this
-    /// time, and takes none of it.
+    /// time, and its duration does not count.
     pub(super) at: Duration,
     pub(super) action: Action,
     pub(super) target: Target,
     pub(super) lasting: Duration,
     pub(super) trigger: Option<Trigger>,
-    /// The ranks of the target assume these holders. If another node has the role, the two nodes
-    /// change places.
+    /// The holders of roles that the ranks of the target assume. If another node has such a role
+    /// when the fault begins, the two nodes change places.
     pub(super) holders: Vec<Holder>,
 }
 
@@ -117,7 +141,7 @@ pub(super) enum Target {
     Role(String),
     /// The node on which the event of the trigger occurred.
     Source,
-    /// The nodes that the last step without a trigger has hit.
+    /// The nodes that the last timed step has hit.
     Same,
 }
 
@@ -127,22 +151,33 @@ impl Schedule {
         self.steps.iter().map(Step::end).max().unwrap_or_default()
     }
 
-    /// Returns the rest for a schedule with only these steps. The last of them may be a trigger
-    /// whose event comes only just before the next step is due.
-    pub(super) fn rest_after(&self, indices: impl Iterator<Item = usize> + Clone) -> Duration {
-        let end = indices
-            .clone()
-            .map(|index| self.steps[index].end())
-            .max()
-            .unwrap_or_default();
-        let next = self.steps[indices.max().map_or(0, |last| last + 1)..]
-            .iter()
-            .find(|next| next.at > end);
-        next.map_or(self.rest, |next| self.rest.max(next.at - end))
+    /// Returns the rest that a schedule needs if it keeps only the steps with these indices.
+    ///
+    /// The last kept step may be a trigger whose event comes only just before the next step of this
+    /// schedule is due. So the rest lasts at least until then.
+    pub(super) fn rest_after(&self, kept: impl Iterator<Item = usize> + Clone) -> Duration {
+        let kept_ends = kept.clone().map(|index| self.steps[index].end());
+        let end = kept_ends.max().unwrap_or_default();
+
+        let first_later_index = kept.max().map_or(0, |last| last + 1);
+        let later_steps = &self.steps[first_later_index..];
+        match later_steps.iter().find(|step| step.at > end) {
+            Some(next) => self.rest.max(next.at - end),
+            None => self.rest,
+        }
     }
 
+    /// Whether two faults can be in effect at once. A trigger can fire at any time, so it counts.
     pub(super) fn has_overlaps(&self) -> bool {
         self.has_triggers() || self.steps.windows(2).any(|pair| pair[1].at < pair[0].end())
+    }
+
+    pub(super) fn has_triggers(&self) -> bool {
+        self.steps.iter().any(|step| step.trigger.is_some())
+    }
+
+    pub(super) fn has_timed_steps(&self) -> bool {
+        self.steps.iter().any(Step::is_timed)
     }
 
     /// Whether the events of the nodes or their roles decide what a fault hits.
@@ -152,86 +187,112 @@ impl Schedule {
             .any(|step| step.trigger.is_some() || !step.holders.is_empty())
     }
 
-    /// Counts the faults, and names them if they are few.
+    /// Counts the faults, and names them if they are few: ``1 fault (`kill 0 for 1s`) 3 times``.
     pub(crate) fn brief(&self) -> String {
-        let count = counted(self.steps.len(), "fault");
-        let names = (1..=2)
-            .contains(&self.steps.len())
-            .then(|| format!(" ({})", listed(&self.steps)));
-        let passes = self
-            .repeat
-            .filter(|passes| *passes > 1)
-            .map(|passes| format!(" {passes} times"));
-        [count].into_iter().chain(names).chain(passes).collect()
+        const MAX_NAMED_FAULTS: usize = 2;
+
+        let mut text = counted(self.steps.len(), "fault");
+        if (1..=MAX_NAMED_FAULTS).contains(&self.steps.len()) {
+            text += &format!(" ({})", listed(&self.steps));
+        }
+        if let Some(passes) = self.repeat
+            && passes > 1
+        {
+            text += &format!(" {passes} times");
+        }
+        text
     }
 
-    /// Sets the least number of passes. One pass needs a setting only if a fault may miss its
-    /// effect by chance. Damage to files is never repeated, because it adds up.
-    pub(super) fn repeated(self, passes: u32) -> Self {
-        let may_miss = |Step {
-                            action,
-                            trigger,
-                            target,
-                            ..
-                        }: &Step| {
-            // The wait for a role may outlast the fault that it is to overlap.
-            matches!(target, Target::Role(_)) && self.has_overlaps()
-                || trigger.is_some()
-                || action.is_of_network()
-                || matches!(action, Action::TornPowerOff(_) | Action::DelaySyncs(_))
-        };
-        let damages = self
+    /// Sets the minimum number of passes, unless the schedule damages files. Such damage is never
+    /// repeated, because it adds up.
+    pub(super) fn with_passes(mut self, passes: u32) -> Self {
+        let damages_files = self
             .steps
             .iter()
             .any(|step| matches!(step.action, Action::Damage { .. }));
-        let is_needed = self.steps.iter().any(|step| passes > 1 || may_miss(step));
-        Self {
-            repeat: if damages {
-                self.repeat
-            } else {
-                is_needed.then_some(passes)
-            },
-            ..self
+        if damages_files {
+            return self;
         }
+
+        // `repeat 1` differs from no setting only in that it allows extra passes for a fault that
+        // has had no effect.
+        let needs_setting = if passes > 1 {
+            !self.steps.is_empty()
+        } else {
+            self.steps.iter().any(|step| self.may_miss_effect(step))
+        };
+        self.repeat = needs_setting.then_some(passes);
+        self
     }
 
-    pub(super) fn has_triggers(&self) -> bool {
-        self.steps.iter().any(|step| step.trigger.is_some())
+    /// Whether the effect of a step depends on what the nodes happen to do at its time.
+    fn may_miss_effect(&self, step: &Step) -> bool {
+        // The wait for a role may outlast the fault that the step is meant to overlap.
+        let may_miss_overlap = matches!(step.target, Target::Role(_)) && self.has_overlaps();
+        may_miss_overlap
+            || step.trigger.is_some()
+            || step.action.is_network_fault()
+            || matches!(step.action, Action::TornPowerOff(_) | Action::DelaySyncs(_))
+    }
+
+    /// Returns the first version of the format that can express this schedule.
+    fn format_version(&self) -> usize {
+        if self.repeat.is_some() || self.clients != Manner::default() {
+            return 6;
+        }
+
+        let base_version = if self.has_overlaps() { 3 } else { 1 };
+        self.steps
+            .iter()
+            .map(Step::format_version)
+            .fold(base_version, usize::max)
     }
 }
 
-/// Returns the step whose target a further step means by `same node`.
-pub(super) fn last_aimed(steps: &[Step]) -> Option<&Step> {
-    steps
-        .iter()
-        .rfind(|step| step.trigger.is_none() && step.target != Target::Same)
+/// Returns the step whose target `same node` means in a step that follows `earlier_steps`.
+pub(super) fn same_node_origin(earlier_steps: &[Step]) -> Option<&Step> {
+    earlier_steps.iter().rfind(|step| step.is_independent())
 }
 
 /// Lists faults for a message: `` `a`, `b` and `c` ``. A long list keeps only its last entries.
 pub(super) fn listed(faults: impl IntoIterator<Item: fmt::Display>) -> String {
-    const SHOWN: usize = 6;
-    let mut faults: Vec<String> = faults
+    const MAX_ENTRIES: usize = 6;
+
+    let mut entries: Vec<String> = faults
         .into_iter()
         .map(|fault| format!("`{fault}`"))
         .collect();
-    if faults.len() > SHOWN {
-        let others = faults.len() + 1 - SHOWN;
-        faults.splice(..others, [format!("{others} other faults")]);
+    if entries.len() > MAX_ENTRIES {
+        // The count of the omitted faults takes the place of one entry.
+        let omitted = entries.len() - (MAX_ENTRIES - 1);
+        entries.splice(..omitted, [format!("{omitted} other faults")]);
     }
-    let last = faults.pop().unwrap_or_default();
-    if faults.is_empty() {
+
+    let last = entries.pop().unwrap_or_default();
+    if entries.is_empty() {
         last
     } else {
-        format!("{} and {last}", faults.join(", "))
+        format!("{} and {last}", entries.join(", "))
     }
 }
 
 impl Step {
+    /// Whether the step begins at a fixed place in the schedule, and not on an event.
+    pub(super) fn is_timed(&self) -> bool {
+        self.trigger.is_none()
+    }
+
+    /// Whether the step depends neither on an event nor on the nodes of an earlier step.
+    pub(super) fn is_independent(&self) -> bool {
+        self.is_timed() && self.target != Target::Same
+    }
+
+    /// Returns when the step ends in the schedule. A trigger takes no time there.
     pub(super) fn end(&self) -> Duration {
-        if self.trigger.is_some() {
-            self.at
-        } else {
+        if self.is_timed() {
             self.at + self.lasting
+        } else {
+            self.at
         }
     }
 
@@ -239,59 +300,61 @@ impl Step {
         self.trigger.as_ref().map(|trigger| &trigger.event)
     }
 
-    /// Whether the sync that triggers this step waits until the fault is in effect. It does not if
-    /// the fault first calls a function of the test, which may need an answer of that node. Nor can
-    /// a pause or a skip complete meanwhile.
-    pub(super) fn holds_sync(&self) -> bool {
-        let calls_test =
-            matches!(self.action, Action::Custom(_)) || matches!(self.target, Target::Role(_));
-        matches!(
-            self.trigger,
-            Some(Trigger {
-                event: Event::Sync(..),
-                delay: Duration::ZERO
-            })
-        ) && !calls_test
-            && !matches!(
-                self.action,
-                Action::Pause | Action::Slow(_) | Action::Clock(ClockFault::Skip(_))
-            )
-    }
-
-    /// Returns the first version of the format that has this step.
-    fn version(&self) -> usize {
-        match self.action {
-            _ if self.target == Target::Same
-                || matches!(self.event(), Some(Event::Sync(Moment::Before, _))) =>
-            {
-                6
-            }
-            Action::Clock(ClockFault::Skip(_)) => 6,
-            Action::Clock(_) => 5,
-            _ if self.trigger.is_some() || !self.holders.is_empty() => 4,
-            Action::Slow(_) => 4,
-            Action::Ring | Action::Damage { .. } | Action::Custom(_) => 3,
-            Action::TornPowerOff(_) => 2,
-            _ => 1,
+    /// Returns a copy of this step with another target.
+    pub(super) fn aimed_at(&self, target: Target) -> Self {
+        Self {
+            target,
+            ..self.clone()
         }
     }
 
-    /// Describes the configured fault from which this step was generated, without its concrete
-    /// ranks and timing.
-    pub(super) fn fault(&self) -> String {
+    /// Whether the sync that triggers this step waits until the fault is in effect.
+    pub(super) fn holds_sync(&self) -> bool {
+        let follows_sync_at_once = self.trigger.as_ref().is_some_and(|trigger| {
+            matches!(trigger.event, Event::Sync(..)) && trigger.delay.is_zero()
+        });
+        // A function of the test may need an answer from the node whose sync would be held.
+        let calls_test =
+            matches!(self.action, Action::Custom(_)) || matches!(self.target, Target::Role(_));
+        // A pause or a skip cannot complete while a sync is held. A slow node is paused, too.
+        let waits_for_threads = matches!(
+            self.action,
+            Action::Pause | Action::Slow(_) | Action::Clock(ClockFault::Skip(_))
+        );
+        follows_sync_at_once && !calls_test && !waits_for_threads
+    }
+
+    /// Describes the configured fault from which this step was drawn, without its concrete ranks
+    /// and timing. For example, `kill 0,2 for 1s` gives `kill of 2 nodes`.
+    pub(super) fn configured_fault(&self) -> String {
         let action = self.action.configured();
-        let fault = match (&self.target, &self.holders[..]) {
-            (Target::Ranks(ranks), [Holder { role, rank }]) if *ranks == [*rank] => {
-                format!("{action} {role}")
-            }
-            (Target::Ranks(ranks), _) if ranks.len() == 1 || self.action == Action::Ring => action,
-            (Target::Ranks(ranks), _) => format!("{action} of {} nodes", ranks.len()),
-            (Target::Source | Target::Same, _) => action,
-            (target, _) => format!("{action} {target}"),
+        let fault = match &self.target {
+            Target::Ranks(ranks) => match &self.holders[..] {
+                [holder] if *ranks == [holder.rank] => format!("{action} {}", holder.role),
+                _ if ranks.len() == 1 || self.action == Action::Ring => action,
+                _ => format!("{action} of {} nodes", ranks.len()),
+            },
+            Target::Source | Target::Same => action,
+            Target::All | Target::Role(_) => format!("{action} {}", self.target),
         };
-        self.event()
-            .map(|event| format!("{fault} when {event}"))
-            .unwrap_or(fault)
+
+        match self.event() {
+            Some(event) => format!("{fault} when {event}"),
+            None => fault,
+        }
+    }
+
+    /// Returns the first version of the format that can express this step.
+    fn format_version(&self) -> usize {
+        let waits_for_sync_start = matches!(self.event(), Some(Event::Sync(Moment::Before, _)));
+        let syntax_version = if self.target == Target::Same || waits_for_sync_start {
+            6
+        } else if self.trigger.is_some() || !self.holders.is_empty() {
+            4
+        } else {
+            1
+        };
+        syntax_version.max(self.action.format_version())
     }
 }
 
@@ -303,7 +366,7 @@ impl Action {
         )
     }
 
-    pub(super) fn is_of_network(&self) -> bool {
+    pub(super) fn is_network_fault(&self) -> bool {
         matches!(
             self,
             Self::Isolate
@@ -315,6 +378,10 @@ impl Action {
         )
     }
 
+    pub(super) fn is_custom(&self) -> bool {
+        matches!(self, Self::Custom(_))
+    }
+
     /// Describes the action without the seed that a schedule has drawn for it.
     pub(super) fn configured(&self) -> String {
         match self {
@@ -323,61 +390,60 @@ impl Action {
             _ => self.to_string(),
         }
     }
+
+    /// Returns the first version of the format that has this action.
+    fn format_version(&self) -> usize {
+        match self {
+            Self::Clock(ClockFault::Skip(_)) => 6,
+            Self::Clock(_) => 5,
+            Self::Slow(_) => 4,
+            Self::Ring | Self::Damage { .. } | Self::Custom(_) => 3,
+            Self::TornPowerOff(_) => 2,
+            _ => 1,
+        }
+    }
 }
 
 /// Whether `name` is a valid role name in a schedule file.
 pub(super) fn is_role(name: &str) -> bool {
-    name.starts_with(char::is_alphabetic)
+    let is_word = name.starts_with(char::is_alphabetic)
         && name
             .chars()
-            .all(|letter| letter.is_alphanumeric() || "-_".contains(letter))
-        && !["all", "for"]
-            .iter()
-            .any(|word| name.eq_ignore_ascii_case(word))
+            .all(|letter| letter.is_alphanumeric() || "-_".contains(letter));
+    let is_keyword = name.eq_ignore_ascii_case("all") || name.eq_ignore_ascii_case("for");
+    is_word && !is_keyword
 }
 
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let has_settings = self.repeat.is_some() || self.clients != Manner::default();
-        let versions = self
-            .steps
-            .iter()
-            .map(Step::version)
-            .chain(has_settings.then_some(6));
-        writeln!(
-            f,
-            "{MAGIC} {}",
-            versions
-                .chain([if self.has_overlaps() { 3 } else { 1 }])
-                .max()
-                .unwrap_or(1)
-        )?;
-        self.repeat
-            .iter()
-            .try_for_each(|passes| writeln!(f, "repeat {passes}"))?;
-        self.clients
-            .patience
-            .iter()
-            .try_for_each(|time| writeln!(f, "client_patience {time:?}"))?;
-        self.clients
-            .pace
-            .iter()
-            .try_for_each(|pace| writeln!(f, "client_pace {pace}"))?;
+        writeln!(f, "{HEADER} {}", self.format_version())?;
+        if let Some(passes) = self.repeat {
+            writeln!(f, "repeat {passes}")?;
+        }
+        if let Some(patience) = self.clients.patience {
+            writeln!(f, "client_patience {patience:?}")?;
+        }
+        if let Some(pace) = self.clients.pace {
+            writeln!(f, "client_pace {pace}")?;
+        }
+
+        // A wait counts from the end of the previous fault, or from its beginning after `start`.
         let mut now = Duration::ZERO;
         for (index, step) in self.steps.iter().enumerate() {
-            let goes_on = self
-                .steps
-                .get(index + 1)
-                .is_some_and(|next| next.at < step.end());
-            writeln!(
-                f,
-                "wait {:?}\n{}{step}",
-                step.at - now,
-                if goes_on { "start " } else { "" }
-            )?;
-            now = if goes_on { step.at } else { step.end() };
+            writeln!(f, "wait {:?}", step.at - now)?;
+            let next = self.steps.get(index + 1);
+            let overlaps_next = next.is_some_and(|next| next.at < step.end());
+            if overlaps_next {
+                writeln!(f, "start {step}")?;
+                now = step.at;
+            } else {
+                writeln!(f, "{step}")?;
+                now = step.end();
+            }
         }
-        writeln!(f, "wait {:?}\nend", self.end() + self.rest - now)
+
+        writeln!(f, "wait {:?}", self.end() + self.rest - now)?;
+        writeln!(f, "end")
     }
 }
 
@@ -388,11 +454,8 @@ impl fmt::Display for Step {
             write!(f, " when {event} after {delay:?}")?;
         }
         for (index, Holder { role, rank }) in self.holders.iter().enumerate() {
-            write!(
-                f,
-                " {} {role} is {rank}",
-                if index == 0 { "where" } else { "and" }
-            )?;
+            let keyword = if index == 0 { "where" } else { "and" };
+            write!(f, " {keyword} {role} is {rank}")?;
         }
         Ok(())
     }

@@ -9,10 +9,11 @@ use peer_base::util::setting;
 
 /// The file name of the schedule in a bundle.
 pub(crate) const SCHEDULE_FILE: &str = "schedule.txt";
-/// The file name of the faults that began, with their roles. A bundle has it only if it says more
-/// than the schedule.
+/// The file name of the faults that began, with their roles. A bundle has this file only if it says
+/// more than the schedule.
 pub(crate) const PLAYED_FILE: &str = "played.txt";
-const FILE_BYTES: u64 = 16 << 20;
+/// The size limit for the schedule file that `PEER_NEMESIS` names.
+const MAX_FILE_BYTES: u64 = 16 << 20;
 /// The time limit for shrinking when `PEER_SHRINK` is enabled without a duration.
 pub(crate) const SHRINK: Duration = Duration::from_secs(10 * 60);
 
@@ -27,33 +28,42 @@ pub(crate) fn shrink_limit() -> Result<Option<Duration>, String> {
         .map_err(|error| error.to_string())
 }
 
-/// The path and the text of the schedule that `PEER_NEMESIS` names.
-pub(super) fn replayed() -> Result<Option<(PathBuf, String)>, String> {
+/// The schedule file that `PEER_NEMESIS` names.
+pub(super) struct ReplayFile {
+    pub(super) path: PathBuf,
+    pub(super) text: String,
+}
+
+/// Reads the file that `PEER_NEMESIS` names, if that variable is set.
+pub(super) fn read_replay_file() -> Result<Option<ReplayFile>, String> {
     let Some(path) = setting::read_file_path("PEER_NEMESIS", SCHEDULE_FILE) else {
         return Ok(None);
     };
-    let text = read(&path).map_err(|error| {
+
+    let text = read_text(&path).map_err(|error| {
         format!(
             "cannot read `{}`, which PEER_NEMESIS names: {error}",
             path.display()
         )
     })?;
-    Ok(Some((path, text)))
+    Ok(Some(ReplayFile { path, text }))
 }
 
-fn read(path: &Path) -> io::Result<String> {
+fn read_text(path: &Path) -> io::Result<String> {
+    // Read one byte beyond the limit, to see whether the file exceeds it.
     let mut bytes = Vec::new();
-    if File::open(path)?
-        .take(FILE_BYTES + 1)
-        .read_to_end(&mut bytes)? as u64
-        > FILE_BYTES
-    {
+    File::open(path)?
+        .take(MAX_FILE_BYTES + 1)
+        .read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > MAX_FILE_BYTES {
         return Err(io::Error::other(format!(
             "the file exceeds the limit of {} MiB",
-            FILE_BYTES >> 20
+            MAX_FILE_BYTES >> 20
         )));
     }
-    if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = bytes[..] {
+
+    let has_utf16_byte_order_mark = matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
+    if has_utf16_byte_order_mark {
         return Err(io::Error::other("it is UTF-16; save it as UTF-8"));
     }
     Ok(String::from_utf8_lossy(&bytes).into_owned())

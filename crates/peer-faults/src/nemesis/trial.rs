@@ -1,5 +1,6 @@
-//! A *trial* collects the injected faults and the histories of one scope. The code that runs and
-//! reports the scope's test reads them.
+//! A *trial* is the state that the nemesis of a scope shares with the code that runs and reports
+//! the scope's test. That code says which schedule or seed to play. The nemesis and the histories
+//! record what has happened.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -11,8 +12,8 @@ use peer_runtime::scope::{self, Scope};
 use peer_runtime::verdicts::incident::JudgedIncident;
 
 use super::drawing::guide::Guide;
+use super::drawing::round_events::RoundLog;
 use super::drawing::shrink::Timing;
-use super::drawing::sightings::Log;
 use super::injection::{self, Injection};
 use super::schedule::Schedule;
 use super::timeline;
@@ -27,7 +28,8 @@ pub(crate) struct Trial {
     pub(crate) is_attempt: bool,
     /// A schedule that the shrinker wants to try. It overrides the test's own schedule.
     pub(crate) candidate: Option<Schedule>,
-    /// Whether the candidate gets no more passes than it names.
+    /// Whether the candidate is a probe of the shrinker. A probe gets no extra passes for the
+    /// faults that have had no effect.
     pub(crate) is_probe: bool,
     /// The time limit of the attempt.
     pub(crate) timetrap: Option<Duration>,
@@ -35,6 +37,7 @@ pub(crate) struct Trial {
     pub(crate) round_seed: Option<u64>,
     /// Set in a round of a campaign.
     pub(crate) hunt: Option<Hunt>,
+    /// Set when the nemesis begins to play.
     pub(crate) plan: OnceLock<Plan>,
     /// The faults, in the order in which they began.
     pub(crate) injected: Mutex<Vec<Injection>>,
@@ -50,31 +53,46 @@ pub(crate) struct Trial {
 /// What the nemesis is to play.
 pub(crate) struct Plan {
     pub(crate) schedule: Schedule,
-    /// False if the schedule was supplied ready-made.
+    /// False for a *fixed* schedule, which comes from a file, from the test or from the shrinker.
     pub(super) is_drawn: bool,
     /// The seed that draws this schedule again, if there is one.
     pub(crate) seed: Option<u64>,
-    /// The lane of each step that is to overlap another lane.
+    /// For each step, its lane if that lane is meant to overlap another one. This is empty if no
+    /// lanes are to be checked.
     pub(super) lanes: Vec<Option<usize>>,
     /// No fault begins after the run has taken this long.
     pub(super) time_limit: Duration,
-    /// Whether the run is longer than the test has asked for, so that its time limit may not
+    /// Whether the run is longer than the test has asked for, so that the test's `timetrap` may not
     /// suffice.
     pub(crate) is_long: bool,
 }
 
-/// What a campaign and the nemesis of one of its rounds tell each other.
+impl Plan {
+    pub(super) fn fixed(schedule: Schedule) -> Self {
+        Self {
+            schedule,
+            is_drawn: false,
+            seed: None,
+            lanes: Vec::new(),
+            time_limit: Duration::MAX,
+            is_long: false,
+        }
+    }
+}
+
+/// What a campaign and the nemesis of one of its rounds share.
 pub(crate) struct Hunt {
     /// The first round is an ordinary run.
     pub(crate) is_first: bool,
+    /// `None` if `PEER_GUIDE` is off.
     pub(crate) guide: Option<Arc<Mutex<Guide>>>,
     /// What the nodes have printed and synced.
-    pub(crate) log: Mutex<Log>,
+    pub(crate) log: Mutex<RoundLog>,
     pub(crate) fitness: Arc<Fitness>,
 }
 
-/// Set when the nemesis of the first round begins: its seed if the test can run in rounds, or else
-/// why it cannot.
+/// Whether a test can run in rounds. The nemesis of the first round sets this to its seed, or to
+/// the reason why the test cannot.
 pub(crate) type Fitness = OnceLock<Result<u64, &'static str>>;
 
 impl Trial {
@@ -83,86 +101,99 @@ impl Trial {
         scope.get_or_init_trial(|| Arc::clone(self));
     }
 
+    /// Returns the trial of `scope`, and creates one if there is none.
     pub(crate) fn of(scope: &Scope) -> Arc<Self> {
         scope.get_or_init_trial(Arc::default)
     }
 
-    /// Returns the trial for a new nemesis in `scope`. Only the first nemesis of a scope is in its
-    /// report. Returns `None` if the scope allows no further one.
+    /// Returns the trial for a new nemesis in `scope`, or `None` if the scope allows no further
+    /// nemesis. Only the first nemesis of a test appears in its report.
     pub(super) fn for_nemesis(scope: &Scope) -> Option<Arc<Self>> {
-        let first = Self::of(scope);
-        let further = || {
-            Arc::new(Self {
-                histories: Arc::clone(&first.histories),
-                ..Self::default()
-            })
-        };
-        match first.plan.get() {
+        let trial = Self::of(scope);
+        let has_nemesis = trial.plan.get().is_some();
+
+        if !scope.is_test() {
             // Several tests may use the scope of the program at once.
-            _ if !scope.is_test() => Some(further()),
-            Some(_) => (!first.is_attempt).then(further),
-            None => Some(first),
+            Some(trial.unreported_sibling())
+        } else if !has_nemesis {
+            Some(trial)
+        } else if trial.is_attempt {
+            // An attempt must be replayable from a single schedule.
+            None
+        } else {
+            Some(trial.unreported_sibling())
         }
     }
 
-    pub(super) fn update(&self, index: usize, change: impl FnMut(&mut Injection)) {
-        self.injected
-            .lock()
-            .iter_mut()
-            .rfind(|injection| injection.index == index)
-            .into_iter()
-            .for_each(change);
+    /// Returns a new trial with the same histories, which no scope knows.
+    fn unreported_sibling(&self) -> Arc<Self> {
+        Arc::new(Self {
+            histories: Arc::clone(&self.histories),
+            ..Self::default()
+        })
     }
 
-    /// Returns the hunt if this is a round of a campaign, and not the only run of a test that
-    /// cannot have rounds.
+    /// Changes the latest injection of the step with this index.
+    pub(super) fn update_injection(&self, index: usize, change: impl FnOnce(&mut Injection)) {
+        let mut injected = self.injected.lock();
+        let latest = injected
+            .iter_mut()
+            .rfind(|injection| injection.index == index);
+        if let Some(injection) = latest {
+            change(injection);
+        }
+    }
+
+    /// Returns the state of the round if this is a round of a campaign. The only run of a test that
+    /// cannot have rounds does not count.
     pub(crate) fn round(&self) -> Option<&Hunt> {
         self.hunt
             .as_ref()
-            .filter(|hunt| hunt.fitness.get().is_some_and(Result::is_ok))
+            .filter(|round| round.fitness.get().is_some_and(Result::is_ok))
     }
 
-    /// Returns the schedule that repeats the injected faults. That of a round is made to pass in
-    /// strict mode, although the round itself may have faults without an effect.
+    /// Returns the state of the round if this is a round of a campaign, but not the first.
+    pub(super) fn later_round(&self) -> Option<&Hunt> {
+        self.hunt.as_ref().filter(|round| !round.is_first)
+    }
+
+    /// Returns the schedule that repeats the injected faults, or `None` if no nemesis has run.
     pub(crate) fn played(&self) -> Option<Schedule> {
-        let (planned, mut injected) = (&self.plan.get()?.schedule, self.injected.lock().clone());
-        let played = injection::played(planned, &injected);
+        let planned = &self.plan.get()?.schedule;
+        let mut injected = self.injected.lock().clone();
+        let mut played = injection::played_schedule(planned, &injected);
         if self.round().is_none() {
             return Some(played);
         }
-        // A round has one pass, and so one injection for each step.
+
+        // A round may have faults without an effect, but its replay should pass in strict mode. So
+        // drop those faults, and allow extra passes for the others. A round has one pass, so the
+        // sorted injections match the steps of `played` one by one.
         injected.sort_by_key(|injection| injection.index);
-        Some(
-            Schedule {
-                steps: timeline::only(&played, |index| !injected[index].was_idle()),
-                ..played
-            }
-            .repeated(1),
-        )
+        played.steps = timeline::select_steps(&played, |index| !injected[index].was_idle());
+        Some(played.with_passes(1))
     }
 
-    /// Returns the faults that may have caused a failure at `time`, in the order in which they last
-    /// began.
-    pub(crate) fn suspects(&self, time: Duration) -> Vec<Injection> {
-        injection::suspects(&self.injected.lock(), time)
+    /// Returns the faults that may have caused a failure at `failed_at`, in the order in which they
+    /// last began.
+    pub(crate) fn suspects(&self, failed_at: Duration) -> Vec<Injection> {
+        injection::suspects(&self.injected.lock(), failed_at)
     }
 
-    /// Returns what this run has shown about the time that further runs need and have.
+    /// Returns what this run has shown about the time that further runs need and have. Returns
+    /// `None` if the attempt has no time limit.
     pub(crate) fn timing(&self) -> Option<Timing> {
-        let set_up = self
-            .injected
-            .lock()
-            .first()
-            .map(|first| first.began)
-            .unwrap_or_default();
+        let first_fault_at = self.injected.lock().first().map(|first| first.began);
+        let set_up_time = first_fault_at.unwrap_or_default();
         Some(Timing {
-            room: self.timetrap?.saturating_sub(set_up),
+            room: self.timetrap?.saturating_sub(set_up_time),
             recovery: *self.slowest_recovery.lock(),
         })
     }
 
+    /// Whether faults of two lanes have taken effect and overlapped.
     pub(crate) fn had_overlap(&self) -> bool {
-        injection::has_overlap(&self.effective())
+        injection::have_lanes_overlapped(&self.effective())
     }
 
     /// Returns the faults that have taken effect.
@@ -186,66 +217,71 @@ impl Trial {
 
     /// Describes a run that has passed. Returns `None` if no nemesis has run.
     pub(crate) fn summary(&self) -> Option<String> {
-        let (plan, faults, operations) =
-            (self.plan.get()?, self.effective().len(), self.operations());
-        let beside =
-            (operations > 0).then(|| format!(" beside {}", counted(operations, "operation")));
-        let seed = plan
-            .seed
-            .or(self.seed.get().copied())
-            .map(|seed| format!("; PEER_SEED={seed}"));
-        Some(format!(
-            "the nemesis injected {}{}",
-            counted(faults, "fault"),
-            String::from_iter(beside.into_iter().chain(seed))
-        ))
+        let plan = self.plan.get()?;
+        let faults = counted(self.effective().len(), "fault");
+        let mut summary = format!("the nemesis injected {faults}");
+
+        let operations = self.operations();
+        if operations > 0 {
+            summary += &format!(" beside {}", counted(operations, "operation"));
+        }
+        if let Some(seed) = plan.seed.or(self.seed.get().copied()) {
+            summary += &format!("; PEER_SEED={seed}");
+        }
+        Some(summary)
+    }
+
+    /// Returns the function that gives a history its seed. `number` counts the earlier histories.
+    fn history_seed(&self, number: usize) -> Box<dyn Fn() -> u64 + Send> {
+        if !self.is_attempt {
+            // A failure here might have no report that shows a random seed, so use a fixed one.
+            return Box::new(|| setting::seed().ok().flatten().unwrap_or_default());
+        }
+
+        // The seed of the trial is settled only when a client needs it, because until then the
+        // nemesis may still set its own.
+        let trial_seed = Arc::clone(&self.seed);
+        let fallback_seed = self.round_seed.unwrap_or_else(default_seed);
+        // Give each history of the test its own random numbers.
+        let history_bits = (number as u64) << 48;
+        Box::new(move || trial_seed.get_or_init(|| fallback_seed) ^ history_bits)
     }
 }
 
 /// Installs a hook that attaches each new history to the scope of the thread that creates it.
 pub(crate) fn watch_histories() {
-    history::observe(add_history);
+    history::observe(attach_history);
 }
 
 /// Returns a seed for a test that has set none. It is that of the network, so that a single
 /// `PEER_SEED` reproduces the schedule, the workload and the packet losses.
-pub(super) fn fresh_seed() -> u64 {
+pub(super) fn default_seed() -> u64 {
     // The harness reports an invalid `PEER_SEED`.
-    let seed = setting::seed()
-        .ok()
-        .flatten()
-        .or_else(|| Net::current().as_ref().map(Net::seed));
-    seed.unwrap_or_else(seed::fresh)
+    if let Ok(Some(seed)) = setting::seed() {
+        return seed;
+    }
+    match Net::current() {
+        Some(net) => net.seed(),
+        None => seed::fresh(),
+    }
 }
 
-fn add_history(history: Arc<dyn Recording>) -> Option<HistoryOwner> {
+fn attach_history(history: Arc<dyn Recording>) -> Option<HistoryOwner> {
     let scope = scope::scope();
     let trial = Trial::of(&scope);
     let mut histories = trial.histories.lock();
-    // The scope of the program has no report that would show a history after its last handle is
-    // gone.
-    histories.retain(|history| scope.is_test() || Arc::strong_count(history) > 1);
-    let seed: Box<dyn Fn() -> u64 + Send> = if trial.is_attempt {
-        // Give each history of the test its own numbers.
-        let (seed, fresh, number) = (
-            Arc::clone(&trial.seed),
-            trial.round_seed.unwrap_or_else(fresh_seed),
-            (histories.len() as u64) << 48,
-        );
-        Box::new(move || seed.get_or_init(|| fresh) ^ number)
-    } else {
-        // A failure might have no report to show a random seed.
-        Box::new(|| setting::seed().ok().flatten().unwrap_or_default())
-    };
+    if !scope.is_test() {
+        // The scope of the program has no report that would show a history after its last handle is
+        // gone, so free those histories.
+        histories.retain(|history| Arc::strong_count(history) > 1);
+    }
+
+    let seed = trial.history_seed(histories.len());
     histories.push(history);
-    let (consumers, incidents) = (
-        Arc::clone(scope.error_consumers()),
-        Arc::clone(scope.incidents()),
-    );
     Some(HistoryOwner {
         since: scope.started_at(),
-        consumers,
-        incidents,
+        consumers: Arc::clone(scope.error_consumers()),
+        incidents: Arc::clone(scope.incidents()),
         seed,
         heal: || Box::pin(crate::healing::heal_all()),
     })

@@ -1,22 +1,35 @@
-//! Judges the caveats about faults over several passes or rounds. One of those may miss an effect
-//! by chance, so a caveat counts only if none of them has had that effect.
+//! Judges the warnings about faults over several passes of a schedule, or several rounds of a
+//! campaign.
+//!
+//! A fault may miss its effect in one pass or round, for example because the event of its trigger
+//! does not occur. So a warning counts only if no pass or round has had that effect. A warning that
+//! was raised and then withdrawn is the proof of an effect: it *refutes* the same warning from
+//! other passes or rounds.
+//!
+//! ```text
+//! round 1   `kill when "Won"` never fired       active, so the campaign keeps the warning
+//! round 2   `kill when "Won"` had no effect     active, so it replaces the first warning
+//! round 3   `kill when "Won"` had no effect     withdrawn, so the campaign drops the warning
+//! ```
 
-use std::mem::discriminant;
+use std::mem::{self, discriminant};
 
 use peer_runtime::verdicts::pending_warning::{PendingWarning, WarningMessage};
 
-/// Whether one of these caveats was withdrawn for the effect that `doubt` misses.
-fn is_refuted(doubt: &WarningMessage, caveats: &[PendingWarning]) -> bool {
+/// Whether one of `warnings` was withdrawn for the effect whose lack `message` reports.
+fn is_refuted(message: &WarningMessage, warnings: &[PendingWarning]) -> bool {
     use WarningMessage::*;
-    let mut withdrawn = caveats
+
+    let mut withdrawn = warnings
         .iter()
-        .filter(|caveat| caveat.active_message().is_none())
+        .filter(|warning| warning.active_message().is_none())
         .map(PendingWarning::message);
-    match doubt {
+    match message {
+        // These two are withdrawn as soon as a fault begins, but only its effect refutes them.
         FaultNotRun(fault) | TriggerNotFired(fault) => {
-            is_refuted(&FaultIdle(fault.clone()), caveats)
+            is_refuted(&FaultIdle(fault.clone()), warnings)
         }
-        FaultIdle(_) | RoleNotFound(_) | NothingSynced => withdrawn.any(|other| other == doubt),
+        FaultIdle(_) | RoleNotFound(_) | NothingSynced => withdrawn.any(|other| other == message),
         NoSync { fault, .. } => {
             withdrawn.any(|other| matches!(other, NoSync { fault: other, .. } if other == fault))
         }
@@ -25,88 +38,105 @@ fn is_refuted(doubt: &WarningMessage, caveats: &[PendingWarning]) -> bool {
     }
 }
 
-/// Withdraws the caveats of a repeated schedule that the others refute. Returns whether another
-/// pass may refute more.
-pub(super) fn needs_pass(caveats: &[PendingWarning]) -> bool {
+fn active_messages(warnings: &[PendingWarning]) -> impl Iterator<Item = &WarningMessage> {
+    warnings.iter().filter_map(PendingWarning::active_message)
+}
+
+/// Withdraws those warnings of a repeated schedule that the others refute.
+pub(super) fn withdraw_refuted(warnings: &[PendingWarning]) {
+    for warning in warnings {
+        if is_refuted(warning.message(), warnings) {
+            warning.withdraw();
+        }
+    }
+}
+
+/// Whether one of the active warnings is of a kind that another pass may refute.
+pub(super) fn may_another_pass_refute(warnings: &[PendingWarning]) -> bool {
     use WarningMessage::*;
-    caveats
-        .iter()
-        .filter(|caveat| is_refuted(caveat.message(), caveats))
-        .for_each(PendingWarning::withdraw);
-    let mut standing = caveats.iter().filter_map(PendingWarning::active_message);
-    standing.any(|it| {
+
+    active_messages(warnings).any(|message| {
         matches!(
-            it,
+            message,
             TriggerNotFired(_) | FaultIdle(_) | OverlapMissed { .. } | NoSync { .. } | NoTear(_)
         )
     })
 }
 
-/// What a campaign has not tested. Its first round has all faults of the test, and so raises the
-/// doubts. Any round can refute them.
+/// What a campaign has not tested. Only its first round has all faults of the test, so only that
+/// round adds warnings. Any round can refute them.
 #[derive(Default)]
 pub(crate) struct Untested {
-    /// `None` until the first round has ended.
-    doubts: Option<Vec<WarningMessage>>,
-    /// The rounds that have ended before the first.
-    early: Vec<Effects>,
+    /// The warnings that no round has refuted. `None` until the first round has ended.
+    warnings: Option<Vec<WarningMessage>>,
+    /// Rounds run side by side, so later ones may end before the first. They wait here for it.
+    waiting_rounds: Vec<Effects>,
 }
 
 /// What the faults of one round have and have not done.
 pub(crate) struct Effects {
+    /// The round's warnings about faults, both active and withdrawn.
     pub(crate) caveats: Vec<PendingWarning>,
+    /// Whether faults of two lanes have overlapped.
     pub(crate) had_overlap: bool,
     pub(crate) has_passed: bool,
 }
 
 impl Untested {
-    pub(crate) fn add(&mut self, round: Effects, is_first: bool) {
+    /// Takes account of a round that has ended.
+    pub(crate) fn add(&mut self, mut round: Effects, is_first: bool) {
         if is_first {
-            self.doubts = Some(
-                round
-                    .caveats
-                    .iter()
-                    .filter_map(PendingWarning::active_message)
-                    .cloned()
-                    .collect(),
-            );
+            self.warnings = Some(active_messages(&round.caveats).cloned().collect());
+            // The first round has already withdrawn the warnings of the lanes that overlapped. Its
+            // overlaps must not refute the warnings of its other lanes.
+            round.had_overlap = false;
         }
-        self.early.push(Effects {
-            had_overlap: round.had_overlap && !is_first,
-            ..round
-        });
-        let Some(doubts) = &mut self.doubts else {
+        self.waiting_rounds.push(round);
+
+        let Some(warnings) = &mut self.warnings else {
             return;
         };
-        for Effects {
-            caveats,
-            had_overlap,
-            has_passed,
-        } in self.early.drain(..)
-        {
-            let standing = || caveats.iter().filter_map(PendingWarning::active_message);
-            doubts.retain(|doubt| match doubt {
-                WarningMessage::LaneNeverOverlapped(_) => !had_overlap,
-                // These are raised only in a round that has them.
-                WarningMessage::Overload { .. } | WarningMessage::NoTraffic(_) => {
-                    !has_passed || standing().any(|it| discriminant(it) == discriminant(doubt))
-                }
-                _ => !is_refuted(doubt, &caveats),
-            });
-            for doubt in doubts.iter_mut() {
-                if let WarningMessage::FaultNotRun(fault) | WarningMessage::TriggerNotFired(fault) =
-                    doubt
-                    && let Some(idle) = standing()
-                        .find(|it| matches!(it, WarningMessage::FaultIdle(other) if other == fault))
-                {
-                    *doubt = idle.clone();
+        for round in mem::take(&mut self.waiting_rounds) {
+            warnings.retain(|message| !round.refutes(message));
+            for message in warnings.iter_mut() {
+                if let Some(replacement) = round.replacement_for(message) {
+                    *message = replacement.clone();
                 }
             }
         }
     }
 
+    /// Returns the warnings that no round has refuted so far.
     pub(crate) fn doubts(&self) -> &[WarningMessage] {
-        self.doubts.as_deref().unwrap_or_default()
+        self.warnings.as_deref().unwrap_or_default()
+    }
+}
+
+impl Effects {
+    fn refutes(&self, message: &WarningMessage) -> bool {
+        match message {
+            WarningMessage::LaneNeverOverlapped(_) => self.had_overlap,
+            // These are not raised in advance, so no round withdraws them. A round refutes them by
+            // passing without them.
+            WarningMessage::Overload { .. } | WarningMessage::NoTraffic(_) => {
+                let has_same_kind = active_messages(&self.caveats)
+                    .any(|other| discriminant(other) == discriminant(message));
+                self.has_passed && !has_same_kind
+            }
+            _ => is_refuted(message, &self.caveats),
+        }
+    }
+
+    /// If `message` says that a fault never ran, but that fault has begun in this round, returns
+    /// the round's warning that the fault had no effect.
+    fn replacement_for(&self, message: &WarningMessage) -> Option<&WarningMessage> {
+        use WarningMessage::*;
+
+        let (FaultNotRun(fault) | TriggerNotFired(fault)) = message else {
+            return None;
+        };
+        active_messages(&self.caveats)
+            .find(|other| matches!(other, FaultIdle(idle) if idle == fault))
     }
 }
 
@@ -115,19 +145,15 @@ mod tests {
     use super::WarningMessage::*;
     use super::*;
 
-    fn round(standing: &[WarningMessage], withdrawn: &[WarningMessage]) -> Effects {
-        let withdrawn = withdrawn
-            .iter()
-            .cloned()
-            .map(PendingWarning::new)
-            .inspect(PendingWarning::withdraw);
+    fn round(active: &[WarningMessage], withdrawn: &[WarningMessage]) -> Effects {
+        let mut warnings: Vec<_> = active.iter().cloned().map(PendingWarning::new).collect();
+        for message in withdrawn {
+            let warning = PendingWarning::new(message.clone());
+            warning.withdraw();
+            warnings.push(warning);
+        }
         Effects {
-            caveats: standing
-                .iter()
-                .cloned()
-                .map(PendingWarning::new)
-                .chain(withdrawn)
-                .collect(),
+            caveats: warnings,
             had_overlap: false,
             has_passed: true,
         }
@@ -162,8 +188,10 @@ mod tests {
 
     #[test]
     fn a_schedule_needs_a_pass_only_for_what_chance_can_give() {
-        let needs = |standing: &[WarningMessage], withdrawn: &[WarningMessage]| {
-            needs_pass(&round(standing, withdrawn).caveats)
+        let needs = |active: &[WarningMessage], withdrawn: &[WarningMessage]| {
+            let warnings = round(active, withdrawn).caveats;
+            withdraw_refuted(&warnings);
+            may_another_pass_refute(&warnings)
         };
         assert!(needs(&[NoTear("a".into())], &[NoFile("a".into())]));
         assert!(!needs(&[NoTear("a".into())], &[NoTear("b".into())]));

@@ -21,12 +21,18 @@ pub(crate) enum QuoteError {
 pub(super) struct Word {
     /// The word without its quotes, in its original case.
     pub(super) text: String,
-    /// The word as it was typed, in lower case. A word in quotes is thus never a keyword.
+    /// The word in lower case, with any quotes. So a word in quotes never equals a keyword.
     keyword: String,
 }
 
+pub(super) struct SplitLine<'a> {
+    pub(super) words: Vec<Word>,
+    pub(super) without_comment: &'a str,
+}
+
+/// Returns the words in the form in which the parser compares them with its keywords.
 pub(super) fn keywords(words: &[Word]) -> Vec<&str> {
-    words.iter().map(|word| &*word.keyword).collect()
+    words.iter().map(|word| word.keyword.as_str()).collect()
 }
 
 /// Puts `text` in quotes. A quote within it is doubled.
@@ -34,35 +40,51 @@ pub(super) fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('"', "\"\""))
 }
 
-/// Returns the words of a line, and the line without its comment.
-pub(super) fn split(line: &str) -> Result<(Vec<Word>, &str), QuoteError> {
-    let ends_word = |letter: char| letter.is_whitespace() || letter == '#';
-    let (mut words, mut rest) = (Vec::new(), line.trim_start());
+/// Splits a line into words, up to the `#` that begins its comment.
+pub(super) fn split(line: &str) -> Result<SplitLine<'_>, QuoteError> {
+    let mut words = Vec::new();
+    let mut rest = line.trim_start();
     while !rest.is_empty() && !rest.starts_with('#') {
-        let (text, after) = match QUOTES
-            .iter()
-            .find_map(|(open, close)| Some((rest.strip_prefix(*open)?, *close)))
-        {
-            Some((inside, close)) => unquote(inside, close).ok_or(QuoteError::Unclosed)?,
-            None => {
-                let (text, after) = rest.split_at(rest.find(ends_word).unwrap_or(rest.len()));
-                (text.to_owned(), after)
-            }
-        };
-        if after.starts_with(|letter| !ends_word(letter)) {
-            return Err(QuoteError::NoSpace);
-        }
+        let (text, after) = split_first_word(rest)?;
+        let as_typed = &rest[..rest.len() - after.len()];
         words.push(Word {
             text,
-            keyword: rest[..rest.len() - after.len()].to_ascii_lowercase(),
+            keyword: as_typed.to_ascii_lowercase(),
         });
         rest = after.trim_start();
     }
-    Ok((words, &line[..line.len() - rest.len()]))
+
+    Ok(SplitLine {
+        words,
+        without_comment: &line[..line.len() - rest.len()],
+    })
 }
 
-/// Returns the text up to the closing quote, and what follows that quote.
-fn unquote(mut rest: &str, close: char) -> Option<(String, &str)> {
+/// Returns the first word of `text` without its quotes, and what follows that word.
+fn split_first_word(text: &str) -> Result<(String, &str), QuoteError> {
+    for (open, close) in QUOTES {
+        if let Some(inside) = text.strip_prefix(open) {
+            let (word, after) =
+                split_at_closing_quote(inside, close).ok_or(QuoteError::Unclosed)?;
+            if after.starts_with(|letter| !ends_word(letter)) {
+                return Err(QuoteError::NoSpace);
+            }
+            return Ok((word, after));
+        }
+    }
+
+    let end = text.find(ends_word).unwrap_or(text.len());
+    let (word, after) = text.split_at(end);
+    Ok((word.to_owned(), after))
+}
+
+fn ends_word(letter: char) -> bool {
+    letter.is_whitespace() || letter == '#'
+}
+
+/// Returns the text up to the closing quote, and what follows that quote. A doubled quote stands
+/// for one quote in the text.
+fn split_at_closing_quote(mut rest: &str, close: char) -> Option<(String, &str)> {
     let mut text = String::new();
     loop {
         let (part, after) = rest.split_once(close)?;

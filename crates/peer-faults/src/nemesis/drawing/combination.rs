@@ -1,13 +1,22 @@
-//! Draws a round of version 5. It adds these to a [variation](super::variation), and keeps to the
-//! same limits:
+//! Draws a round of a campaign for a seed of version 5. Such a round is a
+//! [variation](super::variation) with a random set of these features, and keeps to the same limits:
 //!
-//! | addition | an example of a bug that needs it |
+//! | feature | an example of a bug that needs it |
 //! |---|---|
 //! | a second fault on the same node | a leader that trusts its lease when it resumes, while it is still cut off |
 //! | a fault at a held sync | a new state that is saved before the snapshot to which it refers |
 //! | torn writes, and crashes in a row | a recovery that does not cut off a partial record |
 //! | patient clients | a deposed leader that acknowledges a write whose entry was replaced |
 //! | faster clients, longer rounds | anything that needs a long log, as a snapshot does |
+//!
+//! A *follower* is a fault on the same node as the step before it. It is either nested in that
+//! step, or one of a few quick crashes after it:
+//!
+//! ```text
+//! variation        [ pause 2      ]      [ kill 0 ]
+//! with followers   [ pause 2      ]      [ kill 0 ]  [kill]  [kill] [kill]
+//!                  [ isolate         ]
+//! ```
 
 use std::ops::Range;
 use std::time::Duration;
@@ -15,310 +24,424 @@ use std::time::Duration;
 use peer_disk::Moment;
 
 use super::guide::Guide;
-use super::menu::{DrawError, GAPS, LASTING, Menu};
-use super::variation::{self, BRIEF, Extras, Round};
+use super::spec::{DEFAULT_GAPS, DEFAULT_LASTING, DrawError, ScheduleSpec, millis};
+use super::variation::{self, Additions, BRIEF_LASTING, may_overlap};
 use crate::history::Manner;
 use crate::nemesis::bad_fault::BadFault;
 use crate::nemesis::dice::Dice;
 use crate::nemesis::fault::{Aim, Fault};
 use crate::nemesis::schedule::{Action, Event, Schedule, Step, Target};
 
-/// The least time in which the faults of a varied round may begin.
-pub(crate) const SHORTEST_ROUND: Duration = Duration::from_secs(5);
-/// A long round takes this many times the test's duration, and fast clients pause for this many
-/// times less.
-const FACTOR: u32 = 4;
-/// How many crashes follow a fault on its node, and how soon each does.
-const CRASHES: usize = 3;
-const SOON: Range<Duration> = Duration::ZERO..Duration::from_millis(800);
-/// Longer than a fault and the reconnection after it.
-const PATIENCE: Duration = Duration::from_secs(8);
+/// The faults of a varied round may begin for at least this long, even if the test is shorter.
+pub(crate) const MIN_TIME_LIMIT: Duration = Duration::from_secs(5);
+/// A long round takes this many times the duration of the test.
+const LONG_ROUND_FACTOR: u32 = 4;
+/// Fast clients divide their interval by this number.
+const FAST_CLIENT_PACE: u32 = 4;
+/// How long a patient client waits for a reply: longer than a fault and the reconnection after it.
+const CLIENT_PATIENCE: Duration = Duration::from_secs(8);
 
-/// What a test allows its rounds, besides its faults.
+/// How many crashes follow a fault on its node, and the gap before each of them.
+const CRASHES_IN_A_ROW: usize = 3;
+const CRASH_GAPS: Range<Duration> = millis(0, 800);
+/// How much longer a nested network fault lasts than the fault in which it begins.
+const NETWORK_OVERHANG: Range<Duration> = millis(400, 800);
+
+/// The chance that a step gets crashes after it, although it could take a nested fault.
+const NO_NESTING_CHANCE: f64 = 0.15;
+/// The chance that a nested fault begins together with its outer fault, and not later.
+const SIMULTANEOUS_CHANCE: f64 = 0.7;
+/// The chance that a trigger on a sync is armed at the beginning of a fault, too.
+const ARM_AT_BEGIN_CHANCE: f64 = 0.3;
+
+/// The settings of a test that limit its rounds, besides its faults.
 #[derive(Clone, Copy)]
-pub(crate) struct Terms {
+pub(crate) struct TestSettings {
     pub(crate) duration: Duration,
     pub(crate) recovery: Duration,
-    /// Only a test with the default faults tears. Many stores do not promise to survive that.
+    /// Whether a round may tear power losses. Many stores do not promise to survive that, so only a
+    /// test with the default faults allows it.
     pub(crate) may_tear: bool,
 }
 
-/// Returns the schedule of one round, and the time in which its faults may begin. Without a guide,
-/// the seed alone decides both.
-pub(crate) fn draw(
-    menu: &Menu,
-    seed: u64,
-    terms: Terms,
-    guide: Option<&mut Guide>,
-    check: impl Fn(&Step) -> Result<(), BadFault>,
-) -> Result<(Schedule, Duration), DrawError> {
-    let mut round = Round {
-        menu,
-        dice: Dice::new(seed.rotate_left(32)),
-        guide,
-    };
-    let [is_long, is_fast, is_patient, tears, pairs, holds, ambushes] =
-        [0.06, 0.3, 0.5, 0.6, 0.4, 0.5, 0.85].map(|chance| round.dice.happens(chance));
-    // A trigger would disturb the timing of a pair, and another lane the writes that a recovery has
-    // to catch up with.
-    let holds = holds
-        && !pairs
-        && round
-            .guide
-            .as_ref()
-            .is_some_and(|guide| guide.knows_syncs());
-    let duration = terms.duration * if is_long { FACTOR } else { 1 };
-    let extras = Extras {
-        guide: round.guide.as_deref_mut(),
-        lane: !pairs && !holds,
-        ambush: ambushes && !pairs && !holds,
-    };
-    let (mut schedule, time) = (
-        variation::draw(menu, seed, duration, extras, check)?,
-        duration.max(SHORTEST_ROUND),
-    );
-    let steps = &mut schedule.steps;
-    steps.retain(|step| step.at < time);
-    // The functions of a custom fault may need a healthy cluster.
-    let may_add = !steps
-        .iter()
-        .any(|step| matches!(step.action, Action::Custom(_)));
-    let timed = || steps.iter().filter(|step| step.trigger.is_none());
-    if pairs
-        && may_add
-        && timed()
-            .zip(timed().skip(1))
-            .all(|(one, next)| one.end() <= next.at)
-    {
-        *steps = round.with_followers(steps)?;
-    }
-    if holds && may_add {
-        steps.extend(round.sync_triggers(steps)?);
-    }
-    steps.sort_by_key(|step| step.at);
-    for step in steps
-        .iter_mut()
-        .filter(|step| tears && terms.may_tear && step.action == Action::PowerOff)
-    {
-        // A completed sync leaves nothing to tear.
-        if !matches!(step.event(), Some(Event::Sync(Moment::After, _))) {
-            step.action = Action::TornPowerOff(round.dice.seed());
-        }
-    }
-    if menu.gaps.is_none() && steps.iter().any(|step| step.trigger.is_none()) {
-        // This leaves time for a last trigger, and keeps the passes of a shrunk schedule short.
-        schedule.rest = GAPS.end;
-    }
-    let patience = is_patient.then(|| PATIENCE.min(terms.recovery / 3));
-    Ok((
-        Schedule {
-            clients: Manner {
-                patience,
-                pace: (is_fast || is_long).then_some(FACTOR),
-            },
-            ..schedule
-        },
-        time,
-    ))
+pub(crate) struct DrawnRound {
+    pub(crate) schedule: Schedule,
+    /// The time within which the faults of the round may begin.
+    pub(crate) time_limit: Duration,
 }
 
-impl Round<'_> {
-    /// Adds faults on the same node to each step: one during it, or crashes just after it. The
-    /// steps must not overlap.
-    fn with_followers(&mut self, steps: &[Step]) -> Result<Vec<Step>, BadFault> {
-        let (mut all, mut shift) = (Vec::new(), Duration::ZERO);
+/// The features that one round has.
+struct Features {
+    is_long: bool,
+    fast_clients: bool,
+    patient_clients: bool,
+    torn_writes: bool,
+    followers: bool,
+    sync_triggers: bool,
+    additions: Additions,
+}
+
+impl Features {
+    fn draw(dice: &mut Dice, guide: Option<&Guide>) -> Self {
+        let is_long = dice.happens(0.06);
+        let fast_clients = dice.happens(0.3);
+        let patient_clients = dice.happens(0.5);
+        let torn_writes = dice.happens(0.6);
+        let followers = dice.happens(0.4);
+        let wants_sync_triggers = dice.happens(0.5);
+        let wants_message_triggers = dice.happens(0.85);
+
+        // A trigger would disturb the timing of the followers. Another lane would disturb the
+        // writes that a recovery has to catch up with.
+        let sync_triggers =
+            wants_sync_triggers && !followers && guide.is_some_and(Guide::knows_syncs);
+        let may_add_overlaps = !followers && !sync_triggers;
+
+        Self {
+            is_long,
+            fast_clients: fast_clients || is_long,
+            patient_clients,
+            torn_writes,
+            followers,
+            sync_triggers,
+            additions: Additions {
+                extra_lane: may_add_overlaps,
+                message_triggers: wants_message_triggers && may_add_overlaps,
+            },
+        }
+    }
+
+    fn client_timing(&self, settings: TestSettings) -> Manner {
+        // A client must give up well before the nemesis stops waiting for its progress.
+        let patience = CLIENT_PATIENCE.min(settings.recovery / 3);
+        Manner {
+            patience: self.patient_clients.then_some(patience),
+            pace: self.fast_clients.then_some(FAST_CLIENT_PACE),
+        }
+    }
+}
+
+/// Draws one round. Without a guide, the seed alone decides it.
+pub(crate) fn draw(
+    spec: &ScheduleSpec,
+    seed: u64,
+    settings: TestSettings,
+    mut guide: Option<&mut Guide>,
+    check: impl Fn(&Step) -> Result<(), BadFault>,
+) -> Result<DrawnRound, DrawError> {
+    // The variation and its lanes derive their generators from the same seed in other ways.
+    let mut dice = Dice::new(seed.rotate_left(32));
+    let features = Features::draw(&mut dice, guide.as_deref());
+    let duration = if features.is_long {
+        settings.duration * LONG_ROUND_FACTOR
+    } else {
+        settings.duration
+    };
+    let time_limit = duration.max(MIN_TIME_LIMIT);
+
+    let mut schedule = variation::draw(
+        spec,
+        seed,
+        duration,
+        features.additions,
+        guide.as_deref_mut(),
+        check,
+    )?;
+    schedule.steps.retain(|step| step.at < time_limit);
+
+    let mut combiner = Combiner { spec, dice, guide };
+    combiner.add_faults(&mut schedule.steps, &features)?;
+    if features.torn_writes && settings.may_tear {
+        combiner.tear_power_losses(&mut schedule.steps);
+    }
+
+    if spec.gaps.is_none() && schedule.has_timed_steps() {
+        // This leaves time for a last trigger, and keeps the passes of a shrunk schedule short.
+        schedule.rest = DEFAULT_GAPS.end;
+    }
+    schedule.clients = features.client_timing(settings);
+    Ok(DrawnRound {
+        schedule,
+        time_limit,
+    })
+}
+
+/// Adds faults to the steps of a variation.
+struct Combiner<'a> {
+    spec: &'a ScheduleSpec,
+    dice: Dice,
+    guide: Option<&'a mut Guide>,
+}
+
+impl Combiner<'_> {
+    /// Adds the followers or the triggers on syncs, if the round has such a feature.
+    fn add_faults(&mut self, steps: &mut Vec<Step>, features: &Features) -> Result<(), BadFault> {
+        // The functions of a custom fault may need a healthy cluster.
+        let has_custom = steps.iter().any(|step| step.action.is_custom());
+        if features.followers && !has_custom && !have_timed_overlaps(steps) {
+            *steps = self.with_followers(steps)?;
+        }
+        if features.sync_triggers && !has_custom {
+            let triggers = self.draw_sync_triggers(steps)?;
+            steps.extend(triggers);
+        }
+
+        steps.sort_by_key(|step| step.at);
+        Ok(())
+    }
+
+    fn tear_power_losses(&mut self, steps: &mut [Step]) {
         for step in steps {
-            let first = Step {
-                at: step.at + shift,
-                ..step.clone()
-            };
-            let followers = match self.nested(&first)? {
+            // A completed sync leaves nothing to tear.
+            let follows_sync = matches!(step.event(), Some(Event::Sync(Moment::After, _)));
+            if step.action == Action::PowerOff && !follows_sync {
+                step.action = Action::TornPowerOff(self.dice.step_seed());
+            }
+        }
+    }
+
+    /// Returns the steps, each with its followers. If those outlast their step, the later steps are
+    /// postponed by as much. The steps must not overlap.
+    fn with_followers(&mut self, steps: &[Step]) -> Result<Vec<Step>, BadFault> {
+        let mut combined = Vec::new();
+        let mut postponed_by = Duration::ZERO;
+        for step in steps {
+            let mut first = step.clone();
+            first.at += postponed_by;
+
+            let followers = match self.draw_nested(&first)? {
                 Some(nested) => vec![nested],
-                None => self.crashes(&first)?,
+                None => self.draw_crashes(&first)?,
             };
-            shift += followers.last().map_or(Duration::ZERO, |last| {
-                last.end().saturating_sub(first.end())
-            });
-            all.extend([first].into_iter().chain(followers));
+            if let Some(last) = followers.last() {
+                postponed_by += last.end().saturating_sub(first.end());
+            }
+
+            combined.push(first);
+            combined.extend(followers);
         }
-        Ok(all)
+        Ok(combined)
     }
 
-    /// Chooses a fault of the test, with a chance in proportion to its weight.
-    fn choose(&mut self, weight: impl Fn(&Fault) -> f64) -> Option<Fault> {
-        let mut timed = self
-            .menu
-            .lanes
-            .iter()
-            .flatten()
-            .filter(|fault| fault.event.is_none());
-        timed
-            .nth(self.dice.weighted(timed.clone().map(&weight))?)
-            .cloned()
-    }
-
-    /// Draws a step that begins at `at`. It lasts as wished, unless the test has set its time.
-    fn step(
-        &mut self,
-        fault: &Fault,
-        at: Duration,
-        wish: Range<Duration>,
-    ) -> Result<Step, BadFault> {
-        let lasting = fault
-            .lasting
-            .clone()
-            .or(self.menu.lasting.clone())
-            .unwrap_or(wish);
-        Ok(Step {
-            at,
-            ..self
-                .menu
-                .step(&fault.clone().lasting(lasting), at, &mut self.dice)?
-        })
-    }
-
-    /// Returns a fault that begins during `first`. A node that is stopped and cut off runs again
-    /// before it is reconnected, so that it acts on what it knew before.
-    fn nested(&mut self, first: &Step) -> Result<Option<Step>, BadFault> {
-        if first.action.ends_process() || self.dice.happens(0.15) {
+    /// Draws a fault that begins during `outer`, on the same node. Returns `None` if there is to be
+    /// no such fault.
+    fn draw_nested(&mut self, outer: &Step) -> Result<Option<Step>, BadFault> {
+        if outer.action.ends_process() || self.dice.happens(NO_NESTING_CHANCE) {
             return Ok(None);
         }
-        let at = if self.dice.happens(0.7) {
-            first.at
+
+        let at = if self.dice.happens(SIMULTANEOUS_CHANCE) {
+            outer.at
         } else {
-            self.dice.time(&(first.at..first.end()))?
+            self.dice.duration_in(&(outer.at..outer.end()))?
         };
-        let weight = |fault: &Fault| match &fault.action {
-            action if !may_follow(fault, first, at) || is_alike(action, &first.action) => 0.0,
-            Action::Pause | Action::Isolate | Action::Partition => 4.0,
-            _ => 1.0,
-        };
-        let (Some(fault), left) = (self.choose(weight), first.end() - at) else {
+        let Some(fault) = self.choose_fault(|fault| nested_weight(fault, outer, at)) else {
             return Ok(None);
         };
-        let wish = if fault.action.is_of_network() {
-            left + SOON.end / 2..left + SOON.end
+
+        // A node that is both paused and cut off should run again before it is reconnected, so that
+        // it acts on what it knew before. So a nested network fault ends after the outer fault, and
+        // any other nested fault ends before it.
+        let time_left = outer.end() - at;
+        let lasting = if fault.action.is_network_fault() {
+            time_left + NETWORK_OVERHANG.start..time_left + NETWORK_OVERHANG.end
         } else {
-            left / 2..left * 9 / 10
+            time_left / 2..time_left * 9 / 10
         };
-        Ok(Some(Step {
-            target: Target::Same,
-            ..self.step(&fault, at, wish)?
-        }))
+
+        let mut nested = self.draw_step(fault, at, lasting)?;
+        nested.target = Target::Same;
+        Ok(Some(nested))
     }
 
-    /// Returns crashes that follow `first` and each other quickly, so that a recovery reads what
-    /// the last one has written.
-    fn crashes(&mut self, first: &Step) -> Result<Vec<Step>, BadFault> {
-        let mut crashes: Vec<Step> = Vec::new();
+    /// Draws crashes that follow `first` and each other quickly, so that each recovery reads what
+    /// the previous one has written.
+    fn draw_crashes(&mut self, first: &Step) -> Result<Vec<Step>, BadFault> {
+        let mut crashes = Vec::new();
         // A test that has set its gaps may need them for a recovery.
-        while crashes.len() < CRASHES && self.menu.gaps.is_none() {
-            let at = crashes.last().unwrap_or(first).end() + self.dice.time(&SOON)?;
-            let weight = |fault: &Fault| match fault.action {
-                Action::Kill if may_follow(fault, first, at) => 1.0,
-                Action::PowerOff if may_follow(fault, first, at) => 3.0,
-                _ => 0.0,
-            };
-            let Some(fault) = self.choose(weight) else {
+        if self.spec.gaps.is_some() {
+            return Ok(crashes);
+        }
+
+        let mut previous_end = first.end();
+        for _ in 0..CRASHES_IN_A_ROW {
+            let at = previous_end + self.dice.duration_in(&CRASH_GAPS)?;
+            let Some(fault) = self.choose_fault(|fault| crash_weight(fault, first, at)) else {
                 break;
             };
-            crashes.push(Step {
-                target: Target::Same,
-                ..self.step(&fault, at, BRIEF)?
-            });
+
+            let mut crash = self.draw_step(fault, at, BRIEF_LASTING)?;
+            crash.target = Target::Same;
+            previous_end = crash.end();
+            crashes.push(crash);
         }
         Ok(crashes)
     }
 
-    /// Arms triggers on learned syncs. Rare syncs come with the election as a fault begins, or with
-    /// the recovery after it.
-    fn sync_triggers(&mut self, steps: &[Step]) -> Result<Vec<Step>, BadFault> {
-        let (menu, mut triggers) = (self.menu, Vec::new());
-        let weight = |fault: &Fault| match fault.action {
-            _ if fault.role().is_some() || !menu.may_overlap(fault) => 0.0,
-            // A kill keeps the unsynced writes, and so leaves another state than a power loss.
-            Action::Kill => 8.0,
-            Action::PowerOff => 4.0,
-            ref action => f64::from(action.is_of_network()),
-        };
-        for cause in steps.iter().filter(|step| step.trigger.is_none()) {
-            for at in self
-                .dice
-                .happens(0.3)
-                .then_some(cause.at)
-                .into_iter()
-                .chain([cause.end()])
-            {
-                let event = self.guide.as_deref_mut().and_then(Guide::sync);
-                let Some(fault) = self.choose(weight).filter(|_| event.is_some()) else {
-                    continue;
-                };
-                let wish = if fault.action.ends_process() {
-                    BRIEF
-                } else {
-                    LASTING
-                };
-                triggers.push(self.step(
-                    &Fault { event, ..fault }.after(Duration::ZERO..Duration::ZERO),
-                    at,
-                    wish,
-                )?);
+    /// Draws triggers on the syncs that the guide has learned. Rare syncs come with the election as
+    /// a fault begins, or with the recovery after it, so the triggers are armed at those times.
+    fn draw_sync_triggers(&mut self, steps: &[Step]) -> Result<Vec<Step>, BadFault> {
+        let mut triggers = Vec::new();
+        for cause in steps.iter().filter(|step| step.is_timed()) {
+            let mut arming_times = Vec::new();
+            if self.dice.happens(ARM_AT_BEGIN_CHANCE) {
+                arming_times.push(cause.at);
+            }
+            arming_times.push(cause.end());
+
+            for at in arming_times {
+                if let Some(trigger) = self.draw_sync_trigger(at)? {
+                    triggers.push(trigger);
+                }
             }
         }
         Ok(triggers)
     }
+
+    /// Draws a step that is armed at `at`, and holds its sync. Returns `None` if the guide has no
+    /// sync, or the test no suitable fault.
+    fn draw_sync_trigger(&mut self, at: Duration) -> Result<Option<Step>, BadFault> {
+        let spec = self.spec;
+        let event = self.guide.as_deref_mut().and_then(Guide::choose_sync);
+        let fault = self.choose_fault(|fault| sync_trigger_weight(spec, fault));
+        let (Some(event), Some(mut fault)) = (event, fault) else {
+            return Ok(None);
+        };
+
+        let lasting = if fault.action.ends_process() {
+            BRIEF_LASTING
+        } else {
+            DEFAULT_LASTING
+        };
+        fault.event = Some(event);
+        self.draw_step(fault.without_delay(), at, lasting).map(Some)
+    }
+
+    /// Chooses a timed fault of the test, with a chance in proportion to its weight. Returns `None`
+    /// if all weights are zero.
+    fn choose_fault(&mut self, weight: impl Fn(&Fault) -> f64) -> Option<Fault> {
+        let timed: Vec<&Fault> = self
+            .spec
+            .faults()
+            .filter(|fault| fault.is_timed())
+            .collect();
+        let weights: Vec<f64> = timed.iter().map(|fault| weight(fault)).collect();
+        let index = self.dice.weighted_index(&weights)?;
+        Some(timed[index].clone())
+    }
+
+    /// Draws a step that begins at `at`. A duration that the test has set takes precedence over
+    /// `preferred_lasting`.
+    fn draw_step(
+        &mut self,
+        fault: Fault,
+        at: Duration,
+        preferred_lasting: Range<Duration>,
+    ) -> Result<Step, BadFault> {
+        let lasting = self
+            .spec
+            .configured_lasting(&fault)
+            .unwrap_or(preferred_lasting);
+        self.spec
+            .draw_step_at(&fault.lasting(lasting), at, &mut self.dice)
+    }
 }
 
-/// Whether the test itself could aim `fault` at the nodes of `first` at that time, and the fault
-/// adds no lasting harm.
+fn have_timed_overlaps(steps: &[Step]) -> bool {
+    let timed: Vec<&Step> = steps.iter().filter(|step| step.is_timed()).collect();
+    timed.windows(2).any(|pair| pair[1].at < pair[0].end())
+}
+
+/// Returns the weight of `fault` as a fault that begins at `at`, during `outer`.
+fn nested_weight(fault: &Fault, outer: &Step, at: Duration) -> f64 {
+    if !may_follow(fault, outer, at) || hide_each_other(&fault.action, &outer.action) {
+        return 0.0;
+    }
+    match fault.action {
+        // These combine to a node that is both paused and cut off.
+        Action::Pause | Action::Isolate | Action::Partition => 4.0,
+        _ => 1.0,
+    }
+}
+
+/// Returns the weight of `fault` as a crash at `at`, after `first`.
+fn crash_weight(fault: &Fault, first: &Step, at: Duration) -> f64 {
+    if !may_follow(fault, first, at) {
+        return 0.0;
+    }
+    match fault.action {
+        Action::Kill => 1.0,
+        Action::PowerOff => 3.0,
+        _ => 0.0,
+    }
+}
+
+/// Returns the weight of `fault` as the fault at a held sync.
+fn sync_trigger_weight(spec: &ScheduleSpec, fault: &Fault) -> f64 {
+    // A fault on a role cannot hold a sync, and a trigger overlaps the other faults.
+    if fault.role().is_some() || !may_overlap(spec, fault) {
+        return 0.0;
+    }
+    match &fault.action {
+        // A kill keeps the unsynced writes, and so leaves another state than a power loss does.
+        Action::Kill => 8.0,
+        Action::PowerOff => 4.0,
+        action if action.is_network_fault() => 1.0,
+        _ => 0.0,
+    }
+}
+
+/// Whether `fault` may hit the nodes of `first` at the time `at`. That requires that the test
+/// itself could aim the fault at those nodes, and that the fault adds no lasting harm.
 fn may_follow(fault: &Fault, first: &Step, at: Duration) -> bool {
-    let can_aim = match (&fault.aim, &first.target) {
-        // Later, that node may have another role.
+    let test_could_aim = match (&fault.aim, &first.target) {
+        // By then, the node may have lost the role.
         (Aim::Fixed(Target::Role(_)), _) if at > first.at => false,
-        (Aim::Fixed(target), first) => target == first,
+        (Aim::Fixed(target), first_target) => target == first_target,
         (Aim::Any(count), Target::Ranks(ranks)) => *count == ranks.len(),
         (Aim::Usual, Target::Ranks(ranks)) => ranks.len() == 1,
         (Aim::Usual, Target::Role(_)) => true,
         _ => false,
     };
-    let adds_up = matches!(
+    let harm_adds_up = matches!(
         fault.action,
         Action::Damage { .. } | Action::Custom(_) | Action::Clock(_)
     );
-    can_aim && !adds_up && first.trigger.is_none()
+    // `same node` can refer only to a timed step.
+    test_could_aim && !harm_adds_up && first.is_timed()
 }
 
 /// Whether one of the faults would hide the other on the same node.
-fn is_alike(one: &Action, other: &Action) -> bool {
-    one == other || one.is_of_network() && other.is_of_network()
+fn hide_each_other(one: &Action, other: &Action) -> bool {
+    one == other || (one.is_network_fault() && other.is_network_fault())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::nemesis::drawing::sightings::{Log, Sightings};
+    use crate::nemesis::drawing::round_events::{RoundLog, Sightings};
     use crate::nemesis::file::parse;
     use crate::nemesis::nodes::triggers::Sign;
 
     fn rounds(faults: &[Fault], may_tear: bool, mut guide: Option<Guide>) -> Vec<Schedule> {
-        let menu = Menu {
+        let spec = ScheduleSpec {
             lanes: vec![faults.to_vec()],
             lasting: None,
             gaps: None,
-            nodes: 3,
+            node_count: 3,
         };
-        let terms = Terms {
+        let settings = TestSettings {
             duration: Duration::from_secs(10),
             recovery: Duration::from_secs(30),
             may_tear,
         };
-        (0..200)
-            .map(|seed| {
-                draw(&menu, seed, terms, guide.as_mut(), |_| Ok(()))
-                    .unwrap()
-                    .0
-            })
-            .collect()
+
+        let mut schedules = Vec::new();
+        for seed in 0..200 {
+            let round = draw(&spec, seed, settings, guide.as_mut(), |_| Ok(())).unwrap();
+            schedules.push(round.schedule);
+        }
+        schedules
     }
 
     fn usual() -> [Fault; 4] {
@@ -350,16 +473,18 @@ mod tests {
 
     #[test]
     fn rounds_have_each_addition_and_survive_their_file() {
-        let (mut guide, mut log) = (Guide::default(), Log::default());
-        (0..2).for_each(|_| {
+        let mut log = RoundLog::default();
+        for _ in 0..2 {
             log.add(
                 Sign::Sync(Moment::After, "vote".as_ref()),
                 0,
                 Duration::ZERO,
-            )
-        });
+            );
+        }
+        let mut guide = Guide::default();
         guide.learn(&Sightings::of(log, &[]), &[]);
         let rounds = rounds(&usual(), true, Some(guide));
+
         let is_nested =
             |pair: &[Step]| pair[1].target == Target::Same && pair[1].end() < pair[0].end();
         assert!(
@@ -381,22 +506,19 @@ mod tests {
                     .count()
             )
         );
-        rounds
-            .into_iter()
-            .for_each(|round| assert_eq!(parse(&round.to_string(), |_| Ok(())), Ok(round)));
+        for round in rounds {
+            assert_eq!(parse(&round.to_string(), |_| Ok(())), Ok(round));
+        }
     }
 
     #[test]
     fn a_round_asks_no_more_than_its_test() {
-        for round in rounds(
-            &[
-                Fault::pause(),
-                Fault::power_off(),
-                Fault::kill().of("spare"),
-            ],
-            false,
-            None,
-        ) {
+        let faults = [
+            Fault::pause(),
+            Fault::power_off(),
+            Fault::kill().of("spare"),
+        ];
+        for round in rounds(&faults, false, None) {
             assert!(!round.to_string().contains("torn"), "{round}");
             for pair in round
                 .steps

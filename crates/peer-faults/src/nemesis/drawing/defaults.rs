@@ -11,90 +11,120 @@ use crate::nemesis::nodes::cluster::Cluster;
 use crate::nemesis::schedule::Event;
 use crate::seed::Drawing;
 
-/// Returns the faults for which a listed one stands. `defaults` is the result of [`faults`].
-pub(crate) fn filled(
+/// The delays of the default faults that only a campaign has.
+const PACKET_DELAY: Duration = Duration::from_millis(100);
+const SYNC_DELAY: Duration = Duration::from_millis(150);
+
+/// Returns the faults for which a fault that the test has listed stands. `defaults` is the result
+/// of [`default_faults`].
+pub(crate) fn expand(
     listed: Fault,
     defaults: &[Fault],
-    drawing: Drawing,
+    version: Drawing,
 ) -> Result<Vec<Fault>, BadFault> {
-    match &listed {
-        Fault {
-            is_defaults: true,
-            is_torn: false,
-            stops_node: false,
-            aim: Aim::Usual,
-            event: None,
-            delay: None,
-            ..
-        } => Ok(defaults
-            .iter()
-            .map(|fault| Fault {
-                lasting: listed.lasting.clone(),
-                ..fault.clone()
-            })
-            .collect()),
-        Fault {
-            is_defaults: true, ..
-        } => Err(BadFault::Rule(
-            "`Fault::defaults()` takes only `lasting(..)`",
-        )),
-        Fault {
-            event: Some(Event::Sync(moment, _)),
-            delay: None,
-            ..
-        } if *moment == Moment::Before || drawing >= Drawing::Holding => {
-            Ok(vec![listed.after(Duration::ZERO..Duration::ZERO)])
-        }
-        _ => Ok(vec![listed]),
+    if listed.is_defaults {
+        return expand_placeholder(&listed, defaults);
+    }
+
+    // A trigger holds its sync only if it has no delay. Seeds before version 4 draw a delay for
+    // `when_synced`, and must go on doing so.
+    let holds_sync_by_default = match listed.event {
+        Some(Event::Sync(Moment::Before, _)) => true,
+        Some(Event::Sync(Moment::After, _)) => version >= Drawing::Holding,
+        _ => false,
+    };
+    if holds_sync_by_default && listed.delay.is_none() {
+        Ok(vec![listed.without_delay()])
+    } else {
+        Ok(vec![listed])
     }
 }
 
-/// Returns the warning about a default fault that only some of the nodes could take.
-pub(crate) fn left_out(cluster: &Cluster) -> Option<WarningMessage> {
-    let (with, without): (Vec<_>, Vec<_>) = cluster
-        .nodes
-        .iter()
-        .partition(|node| node.handle.has_disk());
-    with.first()
-        .and(without.first())
-        .map(|node| WarningMessage::PowerLossLeftOut(node.handle.id().display_name().to_owned()))
+/// Returns the default faults, with the duration that the test has set on `Fault::defaults()`.
+fn expand_placeholder(placeholder: &Fault, defaults: &[Fault]) -> Result<Vec<Fault>, BadFault> {
+    let has_other_settings = placeholder.is_torn
+        || placeholder.stops_node
+        || !matches!(placeholder.aim, Aim::Usual)
+        || placeholder.event.is_some()
+        || placeholder.delay.is_some();
+    if has_other_settings {
+        return Err(BadFault::Rule(
+            "`Fault::defaults()` takes only `lasting(..)`",
+        ));
+    }
+
+    let faults = defaults.iter().map(|fault| Fault {
+        lasting: placeholder.lasting.clone(),
+        ..fault.clone()
+    });
+    Ok(faults.collect())
 }
 
-/// A change of these lists changes the schedules of stored seeds, and so needs a new [`Drawing`].
-pub(crate) fn faults<'a>(
+/// If only some of the nodes have a disk, returns the warning that the default faults have no power
+/// loss.
+pub(crate) fn power_loss_warning(cluster: &Cluster) -> Option<WarningMessage> {
+    let nodes = &cluster.nodes;
+    if !nodes.iter().any(|node| node.handle.has_disk()) {
+        return None;
+    }
+
+    let without_disk = nodes.iter().find(|node| !node.handle.has_disk())?;
+    let name = without_disk.handle.id().display_name().to_owned();
+    Some(WarningMessage::PowerLossLeftOut(name))
+}
+
+/// Returns the faults of a test that lists none.
+///
+/// A change of this list, or of its order, changes the schedules of stored seeds. So it needs a new
+/// variant of [`Drawing`].
+pub(crate) fn default_faults<'a>(
     cluster: &Cluster,
     roles: impl Iterator<Item = &'a str>,
-    drawing: Drawing,
+    version: Drawing,
 ) -> Vec<Fault> {
-    let (has_network, has_disks) = (
-        cluster.net.is_some() && cluster.nodes.len() > 1,
-        cluster.has_disks(),
-    );
+    let has_network = cluster.net.is_some() && cluster.nodes.len() > 1;
+    let has_disks = cluster.has_disks();
+
     let mut faults = vec![Fault::kill(), Fault::pause()];
-    faults.extend(has_network.then(Fault::partition));
-    faults.extend(has_disks.then(|| Fault::power_off().of_all()));
-    for role in roles.filter(|_| drawing >= Drawing::WithRoles) {
-        // The test has not asked for these faults, so it must not fail because their role is
-        // vacant.
-        let cut_off = if has_network {
-            Fault::isolate()
-        } else {
-            Fault::pause()
-        };
-        let pause = (has_network && drawing == Drawing::Combined).then(Fault::pause);
-        let aimed = [Fault::kill(), cut_off].into_iter().chain(pause);
-        faults.extend(aimed.map(|fault| Fault {
-            aim: Aim::Preferably(role.to_owned()),
-            ..fault
-        }));
+    if has_network {
+        faults.push(Fault::partition());
     }
-    if drawing.is_varied() {
-        faults.extend(has_network.then(Fault::isolate));
-        faults.extend(has_network.then(|| Fault::delay(Duration::from_millis(100))));
-        faults.extend(has_disks.then(Fault::power_off));
+    if has_disks {
+        faults.push(Fault::power_off().of_all());
     }
-    if drawing == Drawing::Combined && has_disks {
-        faults.push(Fault::delay_syncs(Duration::from_millis(150)).of_all());
+
+    if version >= Drawing::WithRoles {
+        for role in roles {
+            faults.push(prefer_role(Fault::kill(), role));
+            if has_network {
+                faults.push(prefer_role(Fault::isolate(), role));
+            }
+            if !has_network || version == Drawing::Combined {
+                faults.push(prefer_role(Fault::pause(), role));
+            }
+        }
+    }
+
+    if version.is_varied() {
+        if has_network {
+            faults.push(Fault::isolate());
+            faults.push(Fault::delay(PACKET_DELAY));
+        }
+        if has_disks {
+            faults.push(Fault::power_off());
+        }
+    }
+    if version == Drawing::Combined && has_disks {
+        faults.push(Fault::delay_syncs(SYNC_DELAY).of_all());
     }
     faults
+}
+
+/// Aims a default fault at a role, but does not require that role to have a node. The test has not
+/// asked for this fault, so it must not fail because the role is vacant.
+fn prefer_role(fault: Fault, role: &str) -> Fault {
+    Fault {
+        aim: Aim::Preferably(role.to_owned()),
+        ..fault
+    }
 }

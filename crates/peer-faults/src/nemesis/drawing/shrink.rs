@@ -1,9 +1,39 @@
 //! Searches for a schedule with few faults that fails a test in almost every run. This module only
 //! decides which runs to make, and several of them can be under way at once.
 //!
-//! A *probe* runs a part of the best schedule so far. Runs are not deterministic, so each part is
-//! probed with ever more passes. The probes that promise most for their time come first.
-//! *Measurements* then run the result, and add passes if it does not fail.
+//! # Probes
+//!
+//! The search keeps the *best* candidate: the smallest set of steps that has failed so far. At
+//! first, those are all steps that began before the failure. A *probe* runs a smaller candidate,
+//! such as one step, one half, or all steps but one. If it fails in the same way, it becomes the
+//! best.
+//!
+//! Runs are not deterministic, so a probe that passes proves little. Each candidate therefore gets
+//! three probes, which play it once, three times and six times. The probe with the lowest
+//! [cost](Shrinker::probe_cost) always comes next. The cost favours short probes that would remove
+//! many faults, and that keep the last faults before the failure.
+//!
+//! For example, a test fails after the faults A, B and C, and its bug needs B and C:
+//!
+//! ```text
+//! best    candidate   passes   cost   result
+//! A B C   C           1         1     passes
+//!         B           1         3     passes
+//!         C           3         4     passes
+//!         A           1         4     passes
+//!         B C         1         6     fails, and becomes the best
+//! B C     B           3        12     passes
+//!         C           6        12     passes
+//!         B           6        24     passes
+//!         no fault    (three probes)  passes
+//! ```
+//!
+//! # Measurements
+//!
+//! When no probe is left, or the time for probes is over, ten *measurements* run the best candidate
+//! and count how often it fails. If one of them passes, the number of passes is tripled and the
+//! count begins again, as far as the time allows. So a failure that is rare in one pass becomes
+//! reliable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,13 +45,27 @@ use crate::nemesis::injection::Injection;
 use crate::nemesis::schedule::Schedule;
 use crate::nemesis::timeline;
 
-/// The passes in each probe of a part.
-const PROBES: [u32; 3] = [1, 3, 6];
-const MOST_PASSES: u32 = 20;
-/// The passes of a run take no longer than this, or than half of their room.
-const LONGEST: Duration = Duration::from_secs(90);
+/// The number of passes in the first, the second and the third probe of a candidate.
+const PASSES_BY_PROBE: [u32; 3] = [1, 3, 6];
+/// After a measurement that passes, the number of passes is multiplied by this.
+const PASS_GROWTH: u32 = 3;
+const MAX_PASSES: u32 = 20;
+/// The passes of one run take no longer than this, or than half of [`Timing::room`].
+const MAX_RUN_TIME: Duration = Duration::from_secs(90);
+/// How many runs measure the failure rate of the result.
 pub(crate) const MEASUREMENTS: usize = 10;
 
+/// The longest series of consecutive steps that is a candidate at every position.
+const MAX_WINDOW: usize = 3;
+/// Only so many chunks of each size are candidates, counted from the failure backwards. So a long
+/// schedule must first lose large chunks, before its early steps are tried one by one.
+const MAX_CHUNKS_PER_SIZE: usize = 64;
+/// A candidate that only restores the default timing of the clients removes no fault, so its cost
+/// would be a division by zero. It counts as removing a quarter of a fault instead, which
+/// multiplies its cost by four. So it is still probed, but ranks below removing a real fault.
+const CLIENT_TIMING_COST_FACTOR: usize = 4;
+
+/// What the failed run has shown about the time that further runs have and need.
 #[derive(Clone, Copy)]
 pub(crate) struct Timing {
     /// What the test's time limit leaves after the set-up.
@@ -30,301 +74,392 @@ pub(crate) struct Timing {
     pub(crate) recovery: Duration,
 }
 
-/// Some steps of the failed schedule.
+/// A part of the failed schedule.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Part {
+struct Candidate {
+    /// The indices of the steps in the failed schedule.
     steps: BTreeSet<usize>,
-    /// Whether it changes the clients as the failed schedule did.
-    has_manner: bool,
+    /// Whether the candidate changes the timing of the clients, as the failed schedule did.
+    changes_clients: bool,
 }
 
-impl Part {
-    fn size(&self) -> (usize, bool) {
-        (self.steps.len(), self.has_manner)
+impl Candidate {
+    /// Compares the number of steps first, and then whether the timing of the clients is changed.
+    fn is_smaller_than(&self, other: &Self) -> bool {
+        (self.steps.len(), self.changes_clients) < (other.steps.len(), other.changes_clients)
+    }
+
+    fn with_steps(&self, steps: impl IntoIterator<Item = usize>) -> Self {
+        Self {
+            steps: steps.into_iter().collect(),
+            changes_clients: self.changes_clients,
+        }
     }
 }
 
-/// One run of the test.
+/// A probe that has not begun yet.
+struct Probe {
+    candidate: Candidate,
+    /// How many probes of the candidate have begun before this one.
+    earlier_probes: usize,
+}
+
+impl Probe {
+    fn passes(&self) -> u32 {
+        PASSES_BY_PROBE[self.earlier_probes]
+    }
+}
+
+/// One run of the test: a probe or a measurement.
 pub(crate) struct Job {
     pub(crate) schedule: Schedule,
     pub(crate) is_probe: bool,
-    /// Its number among the probes of its part, or among the measurements.
+    /// The number of this run among the probes of its candidate, or among the measurements. It
+    /// begins at 1.
     number: usize,
-    part: Part,
+    candidate: Candidate,
 }
 
 impl Job {
+    /// Describes the run for a line of progress.
     pub(crate) fn label(&self) -> String {
-        let (kind, all) = if self.is_probe {
-            ("try", PROBES.len())
+        let faults = self.schedule.brief();
+        let number = self.number;
+        if self.is_probe {
+            format!("{faults}, try {number} of {}", PASSES_BY_PROBE.len())
         } else {
-            ("measurement", MEASUREMENTS)
-        };
-        format!("{}, {kind} {} of {all}", self.schedule.brief(), self.number)
+            format!("{faults}, measurement {number} of {MEASUREMENTS}")
+        }
     }
 }
 
 pub(crate) enum Outcome {
-    /// The run has failed as the first one did, after these faults.
+    /// The run has failed with the same cause as the original run, after these faults.
     Failed(Vec<Injection>),
     FailedOtherwise,
     Passed,
 }
 
-/// The measurements of the best part with so many passes.
-#[derive(Default)]
-struct Rate {
+/// The measurements of the best candidate with one number of passes.
+struct Measurements {
     passes: u32,
     begun: usize,
-    runs: usize,
+    ended: usize,
     failed: usize,
+}
+
+impl Measurements {
+    fn new(passes: u32) -> Self {
+        Self {
+            passes,
+            begun: 0,
+            ended: 0,
+            failed: 0,
+        }
+    }
 }
 
 pub(crate) struct Shrinker {
     /// The failed schedule, with each step as it was played.
-    whole: Schedule,
-    /// How much longer than planned each step has taken, for example for its restart.
-    delays: BTreeMap<usize, Duration>,
-    longest: Duration,
-    best: Part,
-    /// The steps of the best part, the last one before the failure first.
-    recent: Vec<usize>,
-    /// How many probes of each part have begun.
-    probed: BTreeMap<Part, usize>,
-    open_probes: usize,
-    rate: Rate,
+    original: Schedule,
+    /// How much longer than planned each step takes, for its restart and for the recovery after it.
+    overheads: BTreeMap<usize, Duration>,
+    /// How long the passes of one run may take.
+    run_time_limit: Duration,
+    best: Candidate,
+    /// The steps of the best candidate, from the last one before the failure back to the first.
+    latest_first: Vec<usize>,
+    /// How many probes of each candidate have begun.
+    probes_begun: BTreeMap<Candidate, usize>,
+    running_probes: usize,
+    measurements: Measurements,
 }
 
 impl Shrinker {
     /// `suspects` are the faults of `planned` that began before its failure. The others are dropped
     /// without a run.
     pub(crate) fn new(planned: &Schedule, suspects: &[Injection], timing: Timing) -> Self {
-        let (mut whole, mut delays) = (planned.clone(), BTreeMap::new());
-        for Injection {
-            index,
-            played,
-            began,
-            healed,
-            ..
-        } in suspects
-        {
-            whole.steps[*index] = played.clone();
-            let took = healed.map_or(played.lasting, |healed| healed - *began);
-            delays.insert(
-                *index,
-                took.saturating_sub(played.end() - played.at) + timing.recovery,
-            );
+        let mut original = planned.clone();
+        let mut overheads = BTreeMap::new();
+        for suspect in suspects {
+            original.steps[suspect.index] = suspect.played.clone();
+            overheads.insert(suspect.index, overtime(suspect) + timing.recovery);
         }
+
+        let latest_first: Vec<usize> = suspects.iter().rev().map(|suspect| suspect.index).collect();
+        let best = Candidate {
+            steps: latest_first.iter().copied().collect(),
+            changes_clients: original.clients != Manner::default(),
+        };
         Self {
-            longest: LONGEST.min(timing.room / 2),
-            best: Part {
-                steps: delays.keys().copied().collect(),
-                has_manner: whole.clients != Manner::default(),
-            },
-            recent: suspects.iter().rev().map(|it| it.index).collect(),
-            probed: BTreeMap::new(),
-            open_probes: 0,
-            rate: Rate {
-                passes: whole.repeat.unwrap_or(1),
-                ..Rate::default()
-            },
-            whole,
-            delays,
+            overheads,
+            run_time_limit: MAX_RUN_TIME.min(timing.room / 2),
+            best,
+            latest_first,
+            probes_begun: BTreeMap::new(),
+            running_probes: 0,
+            measurements: Measurements::new(original.repeat.unwrap_or(1)),
+            original,
         }
     }
 
-    /// Returns the run that is due. There may be another one when a running job has ended.
+    /// Returns the run that is due. If there is none, there may be one again when a running job has
+    /// ended. The caller must pass the job to [`begin`](Self::begin) if it makes the run.
     pub(crate) fn next(&self, may_probe: bool) -> Option<Job> {
-        if let Some((part, tries)) = may_probe.then(|| self.next_probe()).flatten() {
-            let schedule = self.schedule(&part, PROBES[tries].min(self.most_passes(&part)));
+        if may_probe && let Some(probe) = self.cheapest_probe() {
+            let passes = probe.passes().min(self.max_passes(&probe.candidate));
             return Some(Job {
-                schedule,
+                schedule: self.schedule_for(&probe.candidate, passes),
                 is_probe: true,
-                number: tries + 1,
-                part,
+                number: probe.earlier_probes + 1,
+                candidate: probe.candidate,
             });
         }
-        let (schedule, number) = (
-            self.schedule(&self.best, self.rate.passes),
-            self.rate.begun + 1,
-        );
-        (number <= MEASUREMENTS).then(|| Job {
-            schedule,
+
+        if self.measurements.begun >= MEASUREMENTS {
+            return None;
+        }
+        Some(Job {
+            schedule: self.best_schedule(),
             is_probe: false,
-            number,
-            part: self.best.clone(),
+            number: self.measurements.begun + 1,
+            candidate: self.best.clone(),
         })
     }
 
+    /// Records that a job has begun.
     pub(crate) fn begin(&mut self, job: &Job) {
         if job.is_probe {
-            self.probed.insert(job.part.clone(), job.number);
-            self.open_probes += 1;
+            self.probes_begun.insert(job.candidate.clone(), job.number);
+            self.running_probes += 1;
         } else {
-            self.rate.begun = job.number;
+            self.measurements.begun = job.number;
         }
     }
 
-    /// `left` is the time in which further runs may begin.
-    pub(crate) fn end(
-        &mut self,
-        Job {
-            schedule,
-            is_probe,
-            part,
-            ..
-        }: Job,
-        outcome: Outcome,
-        left: Duration,
-    ) {
-        self.open_probes -= usize::from(is_probe);
-        let more = (self.rate.passes * 3).min(self.most_passes(&self.best));
-        match outcome {
-            Outcome::Failed(suspects) if is_probe && part.size() < self.best.size() => {
-                let steps = Vec::from_iter(&part.steps);
-                self.recent = suspects.iter().rev().map(|it| *steps[it.index]).collect();
-                self.best = Part {
-                    steps: self.recent.iter().copied().collect(),
-                    ..part
-                };
-                self.rate = Rate {
-                    passes: schedule.repeat.unwrap_or(1),
-                    ..Rate::default()
-                };
-            }
-            _ if is_probe || schedule != self.schedule(&self.best, self.rate.passes) => {}
-            // More passes need new measurements, and there must be time for some of those.
-            Outcome::Passed
-                if more > self.rate.passes && left / 2 > self.time_of_pass(&self.best) * more =>
-            {
-                self.rate = Rate {
-                    passes: more,
-                    ..Rate::default()
-                };
-            }
-            outcome => {
-                self.rate.runs += 1;
-                self.rate.failed += usize::from(matches!(outcome, Outcome::Failed(_)));
-            }
+    /// Records how a job has ended. `time_left` is the time in which further runs may begin.
+    pub(crate) fn end(&mut self, job: Job, outcome: Outcome, time_left: Duration) {
+        if job.is_probe {
+            self.end_probe(job, outcome);
+        } else {
+            self.end_measurement(&job, outcome, time_left);
         }
     }
 
+    fn end_probe(&mut self, job: Job, outcome: Outcome) {
+        self.running_probes -= 1;
+        let Outcome::Failed(suspects) = outcome else {
+            return;
+        };
+        // Another probe may have found a better candidate while this one ran.
+        if !job.candidate.is_smaller_than(&self.best) {
+            return;
+        }
+
+        // Keep only the steps that began before this failure. The suspects have indices into the
+        // schedule of the probe, so translate them into those of the original schedule.
+        let original_indices: Vec<usize> = job.candidate.steps.iter().copied().collect();
+        self.latest_first = suspects
+            .iter()
+            .rev()
+            .map(|suspect| original_indices[suspect.index])
+            .collect();
+        self.best = job.candidate.with_steps(self.latest_first.iter().copied());
+        self.measurements = Measurements::new(job.schedule.repeat.unwrap_or(1));
+    }
+
+    fn end_measurement(&mut self, job: &Job, outcome: Outcome, time_left: Duration) {
+        // The best candidate or its number of passes may have changed while this run was under way.
+        if job.schedule != self.best_schedule() {
+            return;
+        }
+
+        if matches!(outcome, Outcome::Passed)
+            && let Some(passes) = self.increased_passes(time_left)
+        {
+            self.measurements = Measurements::new(passes);
+            return;
+        }
+
+        self.measurements.ended += 1;
+        if matches!(outcome, Outcome::Failed(_)) {
+            self.measurements.failed += 1;
+        }
+    }
+
+    /// Returns a higher number of passes for the best candidate, if a run has room for them.
+    fn increased_passes(&self, time_left: Duration) -> Option<u32> {
+        let current = self.measurements.passes;
+        let increased = (current * PASS_GROWTH).min(self.max_passes(&self.best));
+
+        // More passes need new measurements, and there must be time for at least two of those.
+        let run_time = self.time_of_pass(&self.best) * increased;
+        let has_time = run_time < time_left / 2;
+        (increased > current && has_time).then_some(increased)
+    }
+
+    /// Returns the best schedule so far, and what is known about it.
     pub(crate) fn result(&self) -> Shrunk {
-        let (
-            schedule,
-            Rate {
-                passes,
-                runs,
-                failed,
-                ..
-            },
-        ) = (self.schedule(&self.best, self.rate.passes), &self.rate);
+        let schedule = self.best_schedule();
+        let passes = if schedule.repeat.is_some() {
+            self.measurements.passes
+        } else {
+            1
+        };
         Shrunk {
             schedule: schedule.to_string(),
             faults: schedule.steps.iter().map(ToString::to_string).collect(),
-            passes: schedule.repeat.map_or(1, |_| *passes),
-            is_complete: self.open_probes == 0 && self.next_probe().is_none(),
-            failed: *failed,
-            runs: *runs,
-            is_measured: *runs == MEASUREMENTS,
+            passes,
+            is_complete: self.running_probes == 0 && self.cheapest_probe().is_none(),
+            failed: self.measurements.failed,
+            runs: self.measurements.ended,
+            is_measured: self.measurements.ended == MEASUREMENTS,
         }
     }
 
-    /// Returns the most promising part, and how often it has been probed.
-    fn next_probe(&self) -> Option<(Part, usize)> {
-        let tried = self
-            .parts()
+    /// Returns the most promising probe that has not begun. Of equal ones, it returns the first.
+    fn cheapest_probe(&self) -> Option<Probe> {
+        self.candidates()
             .into_iter()
-            .map(|part| (self.probed.get(&part).copied().unwrap_or(0), part));
-        // Usual clients are worth no further passes.
-        let most = |part: &Part| {
-            if part.steps == self.best.steps {
-                1
-            } else {
-                PROBES.len()
-            }
-        };
-        let open =
-            tried.filter(|(tries, part)| *tries < most(part) && part.size() < self.best.size());
-        open.min_by_key(|(tries, part)| self.cost(part, PROBES[*tries]))
-            .map(|(tries, part)| (part, tries))
+            .filter_map(|candidate| self.next_probe_of(candidate))
+            .min_by_key(|probe| self.probe_cost(probe))
     }
 
-    /// Relates the faults that a probe plays to those that it would remove. The last faults before
-    /// the failure are the most likely causes. The empty schedule comes last, because the test has
-    /// passed with other faults.
-    fn cost(&self, part: &Part, passes: u32) -> usize {
-        let Some(skipped) = self
-            .recent
+    /// Returns `None` if the candidate would be no improvement, or has had all of its probes.
+    fn next_probe_of(&self, candidate: Candidate) -> Option<Probe> {
+        if !candidate.is_smaller_than(&self.best) {
+            return None;
+        }
+
+        // A candidate that only restores the default timing of the clients gains little, and so is
+        // probed only once.
+        let max_probes = if candidate.steps == self.best.steps {
+            1
+        } else {
+            PASSES_BY_PROBE.len()
+        };
+        let earlier_probes = self.probes_begun.get(&candidate).copied().unwrap_or(0);
+        (earlier_probes < max_probes).then_some(Probe {
+            candidate,
+            earlier_probes,
+        })
+    }
+
+    /// Returns how many faults a probe plays for each fault that it would remove, with a penalty if
+    /// it is unlikely to fail.
+    fn probe_cost(&self, probe: &Probe) -> usize {
+        let kept_steps = &probe.candidate.steps;
+        let latest_kept = self
+            .latest_first
             .iter()
-            .position(|step| part.steps.contains(step))
-        else {
+            .position(|step| kept_steps.contains(step));
+        let Some(latest_steps_dropped) = latest_kept else {
+            // The empty schedule comes last. It is unlikely to fail, because the test has passed
+            // with other faults.
             return usize::MAX;
         };
-        let (kept, all) = (part.steps.len(), self.recent.len());
-        passes as usize * kept * (1 + skipped) * all * 4 / (4 * (all - kept)).max(1)
-    }
 
-    /// Returns each short series of steps, each half, quarter and so on, and what remains without
-    /// it.
-    fn parts(&self) -> Vec<Part> {
-        let part = |steps: BTreeSet<usize>| Part { steps, ..self.best };
-        let mut parts = vec![
-            part(BTreeSet::new()),
-            Part {
-                has_manner: false,
-                ..self.best.clone()
-            },
-        ];
-        parts.extend(
-            (2..=3)
-                .flat_map(|size| self.recent.windows(size))
-                .map(|it| part(it.iter().copied().collect())),
-        );
-        // A long schedule first loses larger pieces.
-        let sizes = std::iter::successors(Some(1), |size| Some(size * 2))
-            .take_while(|size| *size < self.recent.len());
-        for chunk in sizes.flat_map(|size| self.recent.chunks(size).take(64)) {
-            let chunk: BTreeSet<usize> = chunk.iter().copied().collect();
-            parts.extend([part(&self.best.steps - &chunk), part(chunk)]);
+        let faults_played = probe.passes() as usize * kept_steps.len();
+        // The last faults before the failure are its most likely causes.
+        let penalty = 1 + latest_steps_dropped;
+        // The number of steps is the same for all probes. As a factor, it only keeps the integer
+        // division below from rounding the differences between them away.
+        let step_count = self.latest_first.len();
+        let effort = faults_played * penalty * step_count;
+
+        let faults_removed = step_count - kept_steps.len();
+        match effort.checked_div(faults_removed) {
+            Some(cost) => cost,
+            None => effort * CLIENT_TIMING_COST_FACTOR,
         }
-        parts
     }
 
-    fn schedule(&self, part: &Part, passes: u32) -> Schedule {
-        let steps = timeline::only(&self.whole, |index| part.steps.contains(&index));
-        let rest = match &steps[..] {
-            // The bug may need no fault, but still as much time to appear.
-            [] => self.whole.rest + timeline::fault_free_time(&self.whole),
-            _ if steps.iter().any(|step| step.trigger.is_some()) => {
-                self.whole.rest_after(part.steps.iter().copied())
+    /// Lists the parts of the best candidate that are worth a probe. The list may have duplicates,
+    /// and the best candidate itself.
+    fn candidates(&self) -> Vec<Candidate> {
+        let best = &self.best;
+        let without_faults = best.with_steps([]);
+        let with_default_clients = Candidate {
+            changes_clients: false,
+            ..best.clone()
+        };
+        let mut candidates = vec![without_faults, with_default_clients];
+
+        // Each short series of consecutive steps. The chunks below would cut some of them apart.
+        for size in 2..=MAX_WINDOW {
+            for window in self.latest_first.windows(size) {
+                candidates.push(best.with_steps(window.iter().copied()));
             }
-            _ => self.whole.rest,
-        };
-        let clients = if part.has_manner {
-            self.whole.clients
-        } else {
-            Manner::default()
-        };
-        Schedule {
-            steps,
-            rest,
-            clients,
-            ..self.whole
         }
-        .repeated(passes)
+
+        // Chunks of 1, 2, 4 and so on steps: all steps except each chunk, and that chunk alone.
+        let mut size = 1;
+        while size < self.latest_first.len() {
+            for chunk in self.latest_first.chunks(size).take(MAX_CHUNKS_PER_SIZE) {
+                let only_chunk = best.with_steps(chunk.iter().copied());
+                let other_steps = best.steps.difference(&only_chunk.steps).copied();
+                candidates.push(best.with_steps(other_steps));
+                candidates.push(only_chunk);
+            }
+            size *= 2;
+        }
+        candidates
     }
 
-    fn time_of_pass(&self, part: &Part) -> Duration {
-        let schedule = self.schedule(part, 1);
-        schedule.end() + schedule.rest + part.steps.iter().map(|step| self.delays[step]).sum()
+    fn best_schedule(&self) -> Schedule {
+        self.schedule_for(&self.best, self.measurements.passes)
     }
 
-    fn most_passes(&self, part: &Part) -> u32 {
-        let fitting =
-            (self.longest.div_duration_f64(self.time_of_pass(part)) as u32).clamp(1, MOST_PASSES);
-        self.schedule(part, fitting).repeat.unwrap_or(1)
+    fn schedule_for(&self, candidate: &Candidate, passes: u32) -> Schedule {
+        let original = &self.original;
+        let mut schedule = Schedule {
+            steps: timeline::select_steps(original, |index| candidate.steps.contains(&index)),
+            ..*original
+        };
+
+        if schedule.steps.is_empty() {
+            // The bug may need no fault, but still as much time to appear.
+            schedule.rest += timeline::fault_free_time(original);
+        } else if schedule.has_triggers() {
+            schedule.rest = original.rest_after(candidate.steps.iter().copied());
+        }
+        if !candidate.changes_clients {
+            schedule.clients = Manner::default();
+        }
+        schedule.with_passes(passes)
     }
+
+    /// Estimates how long one pass of a candidate takes.
+    fn time_of_pass(&self, candidate: &Candidate) -> Duration {
+        let schedule = self.schedule_for(candidate, 1);
+        let overhead: Duration = candidate
+            .steps
+            .iter()
+            .map(|step| self.overheads[step])
+            .sum();
+        schedule.end() + schedule.rest + overhead
+    }
+
+    /// Returns how many passes of a candidate a run may have.
+    fn max_passes(&self, candidate: &Candidate) -> u32 {
+        let time_of_pass = self.time_of_pass(candidate);
+        let fitting = self.run_time_limit.div_duration_f64(time_of_pass) as u32;
+        let passes = fitting.clamp(1, MAX_PASSES);
+
+        // A schedule refuses further passes if it is empty, or if it damages files.
+        self.schedule_for(candidate, passes).repeat.unwrap_or(1)
+    }
+}
+
+/// Returns how much more time a fault has taken than its schedule has for it.
+fn overtime(injection: &Injection) -> Duration {
+    let step = &injection.played;
+    let actual = match injection.healed {
+        Some(healed) => healed - injection.began,
+        None => step.lasting,
+    };
+    let planned = step.end() - step.at;
+    actual.saturating_sub(planned)
 }
 
 #[cfg(test)]
@@ -349,12 +484,10 @@ mod tests {
             .collect()
     }
 
-    /// Searches with so many runs at once.
+    /// Searches with `slots` runs at once. `fails` decides the outcome of each run.
     fn shrink(whole: &Schedule, slots: usize, mut fails: impl FnMut(&Schedule) -> bool) -> Shrunk {
-        let (mut search, mut running) = (
-            Shrinker::new(whole, &injected(whole), TIMING),
-            VecDeque::new(),
-        );
+        let mut search = Shrinker::new(whole, &injected(whole), TIMING);
+        let mut running = VecDeque::new();
         loop {
             while running.len() < slots
                 && let Some(job) = search.next(true)
@@ -362,6 +495,7 @@ mod tests {
                 search.begin(&job);
                 running.push_back(job);
             }
+
             let Some(job) = running.pop_front() else {
                 return search.result();
             };
@@ -380,13 +514,15 @@ mod tests {
                      start partition 1 for 9s\nwait 1s\npause 2 for 2s\nwait 1s\nkill 0 for 1s\n\
                      wait 9s\nkill 1 for 1s\nwait 3s";
         let shrunk = shrink(&read(lines), 2, |schedule| {
-            let of = |name| {
+            let steps_named = |name| {
                 schedule
                     .steps
                     .iter()
                     .filter(move |step| step.to_string().starts_with(name))
             };
-            of("kill").any(|kill| of("partition").any(|cut| (cut.at..cut.end()).contains(&kill.at)))
+            steps_named("kill").any(|kill| {
+                steps_named("partition").any(|cut| (cut.at..cut.end()).contains(&kill.at))
+            })
         });
         let left = "repeat 1\nwait 1s\nstart partition 1 for 9s\nwait 4s\nkill 0 for 1s\nwait 7s";
         assert_eq!(shrunk.schedule, read(left).to_string());
@@ -396,18 +532,19 @@ mod tests {
     fn exactly_the_needed_faults_remain_although_each_first_run_passes() {
         let whole = parse(PINNED_3, |_| Ok(())).unwrap();
         for subset in 0..1 << whole.steps.len() {
-            let needed = whole
-                .steps
-                .iter()
-                .enumerate()
-                .filter(|(at, _)| subset >> at & 1 == 1);
-            let (needed, mut seen) = (
-                Vec::from_iter(needed.map(|(_, step)| step.to_string())),
-                BTreeSet::new(),
-            );
+            let needed: Vec<String> = (0..whole.steps.len())
+                .filter(|index| subset >> index & 1 == 1)
+                .map(|index| whole.steps[index].to_string())
+                .collect();
+
+            let mut seen = BTreeSet::new();
             let shrunk = shrink(&whole, 1 + subset % 5, |schedule| {
-                let lines = Vec::from_iter(schedule.steps.iter().map(ToString::to_string));
-                needed.iter().all(|step| lines.contains(step)) && !seen.insert(lines)
+                let lines: Vec<String> = schedule.steps.iter().map(ToString::to_string).collect();
+                if !needed.iter().all(|step| lines.contains(step)) {
+                    return false;
+                }
+                let is_first_run = seen.insert(lines);
+                !is_first_run
             });
             assert_eq!(
                 (shrunk.faults, shrunk.is_complete, shrunk.runs),
