@@ -19,7 +19,7 @@
 //! ```
 //!
 //! So the next round with learned triggers probably gets one such as
-//! `pause it for 2s when "Won election for term"`. That round also gets more of `isolate`, which
+//! `isolate it for 2s when "Won election for term"`. That round also gets more of `isolate`, which
 //! the message has followed, so that the trigger is likely to fire.
 //!
 //! # Syncs
@@ -31,7 +31,7 @@
 //!
 //! A fault has led to *new* behaviour if something appears for the first time in the campaign,
 //! while that fault is in effect or just after it: either a rare message, or an order of two such
-//! messages. Each kind of fault and each candidate message has a [`Score`], which is the share of
+//! messages. Each kind of fault and each candidate message has a [`Score`]: about the share of
 //! its uses that have led to new behaviour. A fault that was used three times, and led to new
 //! behaviour once, has the weight (1 + 1) / (3 + 1) = 0.5.
 //!
