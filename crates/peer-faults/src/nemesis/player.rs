@@ -165,10 +165,13 @@ impl<'a> Player<'a> {
 
         let scheduling = async {
             let mut stop = self.stop.subscribe();
+            // The scheduler has many nested futures. Without the box, they would count towards the
+            // compiler's `recursion_limit` in each test that awaits `Nemesis::run`.
+            let running = Box::pin(scheduler.run(&injector.evidence));
             tokio::select! {
                 biased;
                 () = io_thread::wait_until_set(&mut stop) => ScheduleEnd::Stopped,
-                result = scheduler.run(&injector.evidence) => match result {
+                result = running => match result {
                     Ok(()) => ScheduleEnd::Completed,
                     Err(stall) => ScheduleEnd::Stalled(stall),
                 },
