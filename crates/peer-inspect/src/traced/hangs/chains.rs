@@ -1,5 +1,12 @@
 //! Follows a wait through the wait-for graph, until the chain ends or reaches a cycle.
 //!
+//! Each step goes from a waiting actor to the most likely holder of what it waits for:
+//!
+//! ```text
+//! the test's connection  ->  the task `put`, which has the other end and waits for a lock
+//!                        ->  the task `flush`, which has that lock's guard and waits for a timer
+//! ```
+//!
 //! | a wait for | leads to |
 //! |---|---|
 //! | a lock of the standard library, tokio, `parking_lot` or `dashmap`; a permit of tokio | the thread or task with the guard or the permit |
@@ -20,235 +27,281 @@ use std::collections::{HashMap, HashSet};
 use peer_base::diag::hang::{ChainEnd, ChainLink, PartyActivity, WaitChain, WaitCycle, WaitParty};
 use peer_base::util::sort;
 
-use super::graph::{ActorId, Edge, Graph, Holder, Key};
-use crate::traced::actor::{Progress, WaitKind};
+use super::cycles::{Cycle, find_cycles};
+use super::graph::{ActorId, Edge, Holder, Target, WaitGraph};
+use crate::traced::actor::{Actor, Progress, WaitKind};
 
-/// `LONGEST` is the maximum number of actors in a chain. `UNORDERED` is the maximum number in a
-/// list of waiters or possible holders.
-const LONGEST: usize = 12;
-const UNORDERED: usize = 4;
+/// The maximum number of actors in a chain.
+const MAX_CHAIN_LENGTH: usize = 12;
+/// The maximum number of actors in a list of waiters or of possible holders.
+const MAX_LISTED_PARTIES: usize = 4;
 
-/// A wait chain, with its actors and the index of the cycle that it reaches, if any.
+/// A wait chain, with its position in the graph.
 #[derive(Default)]
-pub(crate) struct Followed {
-    pub(crate) chain: WaitChain,
-    pub(crate) actors: Vec<ActorId>,
-    pub(crate) cycle: Option<usize>,
+pub(super) struct FollowedChain {
+    pub(super) chain: WaitChain,
+    /// The actors on the chain. Unlike the chain's parties, they include library futures.
+    pub(super) actors: Vec<ActorId>,
+    /// The cycle that the chain reaches, as an index into [`ChainFinder::cycles`].
+    pub(super) cycle: Option<usize>,
 }
 
-pub(crate) struct Chains<'a> {
-    pub(crate) graph: &'a Graph<'a>,
-    pub(crate) cycles: Vec<WaitCycle>,
+/// Builds the wait chains of a graph. It knows the graph's cycles, because a chain ends at them.
+pub(super) struct ChainFinder<'a> {
+    pub(super) graph: &'a WaitGraph<'a>,
+    pub(super) cycles: Vec<WaitCycle>,
     /// Maps each member of a cycle to the cycle's index in `cycles`.
-    pub(crate) members: HashMap<ActorId, usize>,
+    pub(super) cycle_by_member: HashMap<ActorId, usize>,
 }
 
-impl<'a> Chains<'a> {
-    pub(crate) fn of(graph: &'a Graph<'a>) -> Self {
-        let mut chains = Self {
+impl<'a> ChainFinder<'a> {
+    pub(super) fn new(graph: &'a WaitGraph<'a>) -> Self {
+        let mut finder = Self {
             graph,
             cycles: Vec::new(),
-            members: HashMap::new(),
+            cycle_by_member: HashMap::new(),
         };
-        for (cycle, way_out) in graph.cycles() {
-            chains
-                .members
-                .extend(cycle.iter().map(|(id, _)| (*id, chains.cycles.len())));
-            let members: Vec<WaitParty> = cycle
-                .iter()
-                .filter_map(|(id, _)| chains.party(*id, None))
-                .collect();
-            let locks = cycle
-                .iter()
-                .filter(|(_, edge)| edge.link == ChainLink::Holds(WaitKind::Lock));
-            let waiters = chains.distinct(
-                locks.flat_map(|(_, edge)| graph.waiters(edge.key)),
-                &members,
-            );
-            chains.cycles.push(WaitCycle {
-                members,
-                waiters,
-                way_out,
-                holds_up_request: false,
-                age: None,
-            });
+        for (index, cycle) in find_cycles(graph).iter().enumerate() {
+            for member in &cycle.members {
+                finder.cycle_by_member.insert(member.id, index);
+            }
+            finder.cycles.push(finder.describe_cycle(cycle));
         }
-        chains
+        finder
     }
 
+    fn describe_cycle(&self, cycle: &Cycle) -> WaitCycle {
+        let members: Vec<WaitParty> = cycle
+            .members
+            .iter()
+            .filter_map(|member| self.party(member.id, None))
+            .collect();
+        let lock_waiters = cycle
+            .members
+            .iter()
+            .filter(|member| member.edge.link == ChainLink::Holds(WaitKind::Lock))
+            .flat_map(|member| self.graph.waiters_for(member.edge.target));
+        let waiters = self.list_distinct_parties(lock_waiters, &members);
+
+        WaitCycle {
+            members,
+            waiters,
+            way_out: cycle.escape,
+            holds_up_request: false,
+            age: None,
+        }
+    }
+
+    /// Describes an actor for a report. Returns `None` for a library future.
     fn party(&self, id: ActorId, link: Option<ChainLink>) -> Option<WaitParty> {
-        self.graph.actor(id).party(self.graph.nodes[id.0].id, link)
+        let node = self.graph.nodes[id.node].id;
+        self.graph.actor(id).party(node, link)
     }
 
-    /// Converts actors to `WaitParty` values for a report. Omits duplicates and those in `known`.
-    /// Returns at most `UNORDERED` values.
-    fn distinct(
+    /// Describes at most [`MAX_LISTED_PARTIES`] actors for a report. Omits duplicates, and the
+    /// parties that are `already_shown`.
+    fn list_distinct_parties(
         &self,
         actors: impl Iterator<Item = ActorId>,
-        known: &[WaitParty],
+        already_shown: &[WaitParty],
     ) -> Vec<WaitParty> {
-        let mut seen = HashSet::new();
-        let parties =
-            actors.filter(|id| seen.insert((id.0, self.graph.actor(*id).frames.as_ptr())));
-        let mut all: Vec<WaitParty> = parties.filter_map(|id| self.party(id, None)).collect();
-        all.retain(|party| !known.iter().any(|it| it.has_same_node_and_trace(party)));
-        sort::by_key(&mut all, WaitParty::clone);
-        all.dedup_by(|a, b| a.has_same_node_and_trace(b));
-        all.truncate(UNORDERED);
-        all
+        // Identical tasks share one allocation of frames, so the pointer shows most duplicates
+        // before their frames are copied.
+        let mut seen_stacks = HashSet::new();
+        let mut parties = Vec::new();
+        for id in actors {
+            let is_new = seen_stacks.insert((id.node, self.graph.actor(id).frames.as_ptr()));
+            if is_new && let Some(party) = self.party(id, None) {
+                parties.push(party);
+            }
+        }
+
+        parties.retain(|party| {
+            !already_shown
+                .iter()
+                .any(|shown| shown.has_same_node_and_trace(party))
+        });
+        sort::by_key(&mut parties, WaitParty::clone);
+        parties.dedup_by(|party, previous| party.has_same_node_and_trace(previous));
+        parties.truncate(MAX_LISTED_PARTIES);
+        parties
     }
 
     /// Builds the wait chain that starts at an actor.
-    pub(super) fn behind_actor(&self, id: ActorId) -> Followed {
-        let mut followed = Followed::default();
-        if let Some(edge) = self.visit(id, None, &mut followed) {
-            self.follow(edge, &mut followed);
+    pub(super) fn follow_actor(&self, id: ActorId) -> FollowedChain {
+        let mut followed = FollowedChain::default();
+        if let Some(edge) = self.append_actor(&mut followed, id, None) {
+            self.append_holders(&mut followed, edge);
         }
         followed
     }
 
     /// Builds the wait chain that starts at a client's connection.
-    pub(super) fn behind_edge(&self, edge: Edge) -> Followed {
-        let mut followed = Followed::default();
-        self.follow(edge, &mut followed);
+    pub(super) fn follow_edge(&self, edge: Edge) -> FollowedChain {
+        let mut followed = FollowedChain::default();
+        self.append_holders(&mut followed, edge);
         followed
     }
 
-    fn follow(&self, first: Edge, followed: &mut Followed) {
-        let mut next = Some(first);
-        while let Some(edge) = next.filter(|_| followed.actors.len() < LONGEST) {
-            let Some(holder) = self.holder(edge) else {
-                followed.chain.end = self.dead_end(edge, &followed.chain.parties);
+    /// Appends the holder of the target of `edge`, then the holder of what that one waits for, and
+    /// so on.
+    fn append_holders(&self, followed: &mut FollowedChain, mut edge: Edge) {
+        while followed.actors.len() < MAX_CHAIN_LENGTH {
+            let Some(holder) = self.choose_holder(edge) else {
+                followed.chain.end = self.end_without_holder(edge, &followed.chain.parties);
                 return;
             };
+            if followed.actors.last() == Some(&holder.id) {
+                // A task that seems to wait for itself is not reported as a loop, because its
+                // memory may still show a guard that it has dropped.
+                followed.chain.end = ChainEnd::Unknown;
+                return;
+            }
             if followed.actors.contains(&holder.id) {
-                // A task that seems to wait for itself is not reported as a loop: its memory may
-                // still show a guard that it has dropped.
-                let is_own = followed.actors.last() == Some(&holder.id);
-                followed.chain.end = if is_own {
-                    ChainEnd::Unknown
-                } else {
-                    ChainEnd::Loop
-                };
+                followed.chain.end = ChainEnd::Loop;
                 return;
             }
-            let edge = match edge.link {
-                ChainLink::Holds(kind) if holder.is_guess => Edge {
-                    link: ChainLink::MayHold(kind),
-                    ..edge
-                },
-                _ => edge,
-            };
-            next = self.visit(holder.id, Some(edge), followed);
-            if self.graph.actor(holder.id).frames.is_empty()
-                && next.is_none()
-                && edge.from.is_some()
+
+            if holder.is_guess
+                && let ChainLink::Holds(kind) = edge.link
             {
-                followed.chain.end = self.dead_end(edge, &[]);
+                edge.link = ChainLink::MayHold(kind);
             }
+            let Some(next_edge) = self.append_actor(followed, holder.id, Some(edge)) else {
+                // A report does not show library futures. If the chain has crossed a connection
+                // only to end at one, describe the state of that connection instead.
+                let is_library_future = self.graph.actor(holder.id).frames.is_empty();
+                if is_library_future && edge.own_end.is_some() {
+                    followed.chain.end = self.end_without_holder(edge, &[]);
+                }
+                return;
+            };
+            edge = next_edge;
         }
     }
 
-    /// Adds an actor to the chain, and returns the edge to follow next. That edge never leads back
-    /// over the connection through which the actor was reached.
-    fn visit(&self, id: ActorId, by: Option<Edge>, followed: &mut Followed) -> Option<Edge> {
+    /// Appends an actor that was reached over the `incoming` edge. Returns the edge to follow next,
+    /// or `None` if the chain ends at this actor.
+    fn append_actor(
+        &self,
+        followed: &mut FollowedChain,
+        id: ActorId,
+        incoming: Option<Edge>,
+    ) -> Option<Edge> {
         followed.actors.push(id);
-        followed
-            .chain
-            .parties
-            .extend(self.party(id, by.map(|edge| edge.link)));
-        if let Some(cycle) = self.members.get(&id) {
-            (followed.cycle, followed.chain.end) = (Some(*cycle), ChainEnd::Cycle);
+        if let Some(party) = self.party(id, incoming.map(|edge| edge.link)) {
+            followed.chain.parties.push(party);
+        }
+
+        if let Some(&cycle) = self.cycle_by_member.get(&id) {
+            followed.cycle = Some(cycle);
+            followed.chain.end = ChainEnd::Cycle;
             return None;
         }
-        let back = by.and_then(|edge| edge.from).map(|from| from.other());
-        let waits = self.graph.actor(id).progress != Progress::Spins;
-        let next = self
+        if self.graph.actor(id).progress == Progress::Spins {
+            // A spinning actor does not wait, whatever its last wait was.
+            return None;
+        }
+
+        // The chain never leads back over the connection through which it has reached the actor.
+        let arrival_end = incoming
+            .and_then(|edge| edge.own_end)
+            .map(|client_end| client_end.other());
+        let next_edge = self
             .graph
             .edges(id)
             .into_iter()
-            .find(|edge| waits && (back.is_none() || edge.from != back));
-        if let Some(own) = self
-            .graph
-            .way_outside(id)
-            .filter(|own| waits && next.is_none() && Some(*own) != back)
+            .find(|edge| arrival_end.is_none() || edge.own_end != arrival_end);
+
+        // A connection has no edge if it leads to a process that is not in the graph.
+        if next_edge.is_none()
+            && let Some(own_end) = self.graph.awaited_outgoing_connection(id)
+            && Some(own_end) != arrival_end
         {
-            followed.chain.end = ChainEnd::Socket([own.local, own.remote]);
+            followed.chain.end = ChainEnd::Socket([own_end.local, own_end.remote]);
         }
-        next
+        next_edge
     }
 
-    /// Chooses the holder of the awaited resource, at which the chain continues. A holder that was
+    /// Chooses the holder of the awaited target, at which the chain continues. A holder that was
     /// only guessed from its stack contents is chosen only if other evidence supports the guess.
-    fn holder(&self, edge: Edge) -> Option<Holder> {
-        let holders = self.graph.holders(edge.key);
-        let is_wrong = |holder: &Holder| {
-            let is_stalled = matches!(
-                self.graph.actor(holder.id).progress,
-                Progress::Spins | Progress::BlocksRuntime
-            );
-            is_stalled || self.members.contains_key(&holder.id)
-        };
-        let is_only = holders.len() == 1 && edge.link != ChainLink::Holds(WaitKind::Lock);
-        let first = holders.first().filter(|holder| !holder.is_guess || is_only);
+    fn choose_holder(&self, edge: Edge) -> Option<Holder> {
+        let holders = self.graph.holders(edge.target);
+        let stalled_or_in_cycle = holders.iter().find(|holder| {
+            is_stalled(self.graph.actor(holder.id)) || self.cycle_by_member.contains_key(&holder.id)
+        });
+        if let Some(holder) = stalled_or_in_cycle {
+            return Some(*holder);
+        }
+
+        let most_likely = *holders.first()?;
+        // The address of a lock is also on the stacks of its earlier holders, so being the only
+        // candidate does not support a guess about a lock.
+        let may_guess = holders.len() == 1 && edge.link != ChainLink::Holds(WaitKind::Lock);
+        if most_likely.is_guess && !may_guess {
+            return None;
+        }
+
         // Prefer the branch that reads the connection: in a `select!`, another branch of the same
         // task may be waiting for a shutdown signal.
-        let task = |holder: &Holder| self.graph.actor(holder.id).resources().last();
-        let is_idle = |holder: &&Holder| self.graph.actor(holder.id).waits_for(WaitKind::Message);
-        let reader = first.filter(is_idle).and_then(|idle| {
-            holders
-                .iter()
-                .find(|it| it.is_reader && task(it) == task(idle))
-        });
-        holders
-            .iter()
-            .find(|holder| is_wrong(holder))
-            .or(reader)
-            .or(first)
-            .copied()
+        let actor = self.graph.actor(most_likely.id);
+        if actor.waits_for(WaitKind::Message) {
+            let reading_branch = holders.iter().find(|holder| {
+                holder.is_reader && is_same_task(self.graph.actor(holder.id), actor)
+            });
+            if let Some(holder) = reading_branch {
+                return Some(*holder);
+            }
+        }
+        Some(most_likely)
     }
 
-    /// Determines how a chain ends when no holder of the last awaited resource can be chosen.
-    fn dead_end(&self, edge: Edge, known: &[WaitParty]) -> ChainEnd {
-        let (Key::Local(node, _) | Key::Endpoint(node, ..)) = edge.key;
-        let node = self.graph.nodes[node].id.clone();
-        let other_end = edge.from.and_then(|from| self.graph.socket(from.other()));
+    /// Determines how a chain with these `parties` ends when no holder can be chosen for `edge`.
+    fn end_without_holder(&self, edge: Edge, parties: &[WaitParty]) -> ChainEnd {
+        let node = self.graph.nodes[edge.target.node()].id.clone();
+        let has_unread_data = edge
+            .own_end
+            .is_some_and(|own_end| self.graph.has_unread_data(own_end.other()));
+        let is_last_party_stuck = parties
+            .last()
+            .is_some_and(|party| party.state != PartyActivity::Moves);
+
         match edge.link {
             ChainLink::Listener => ChainEnd::Unaccepted(node),
-            ChainLink::Connection if other_end.is_some_and(|socket| socket.has_unread_data) => {
-                ChainEnd::Unread(node)
-            }
+            ChainLink::Connection if has_unread_data => ChainEnd::Unread(node),
             ChainLink::Connection => ChainEnd::Unseen(node),
-            ChainLink::Holds(WaitKind::Lock) => {
-                // Also list the threads that seem to wait for the lock as possible holders. Such a
-                // thread may already hold the lock through a guard that is a temporary value, which
-                // no variable reveals.
-                let waiters = self
-                    .graph
-                    .waiters(edge.key)
-                    .filter(|id| self.graph.actor(*id).is_thread);
-                let all = self.distinct(
-                    self.graph
-                        .holders(edge.key)
-                        .iter()
-                        .map(|it| it.id)
-                        .chain(waiters),
-                    known,
-                );
-                if all.is_empty() {
-                    ChainEnd::Unknown
-                } else {
-                    ChainEnd::AnyOf(all)
-                }
-            }
-            ChainLink::Holds(WaitKind::Permit)
-                if known
-                    .last()
-                    .is_some_and(|it| it.state != PartyActivity::Moves) =>
-            {
-                ChainEnd::NoPermit
-            }
+            ChainLink::Holds(WaitKind::Lock) => self.end_at_lock(edge.target, parties),
+            ChainLink::Holds(WaitKind::Permit) if is_last_party_stuck => ChainEnd::NoPermit,
             _ => ChainEnd::Unknown,
         }
     }
+
+    /// Lists the possible holders of a lock, except for the `parties` that the chain already has.
+    fn end_at_lock(&self, lock: Target, parties: &[WaitParty]) -> ChainEnd {
+        let holders = self.graph.holders(lock).iter().map(|holder| holder.id);
+        // A thread that seems to wait for the lock may already hold it, through a guard that is a
+        // temporary value, which no variable reveals.
+        let waiting_threads = self
+            .graph
+            .waiters_for(lock)
+            .filter(|id| self.graph.actor(*id).is_thread);
+
+        let possible_holders = self.list_distinct_parties(holders.chain(waiting_threads), parties);
+        if possible_holders.is_empty() {
+            ChainEnd::Unknown
+        } else {
+            ChainEnd::AnyOf(possible_holders)
+        }
+    }
+}
+
+/// Returns whether the actor spins or blocks its runtime.
+pub(super) fn is_stalled(actor: &Actor) -> bool {
+    matches!(actor.progress, Progress::Spins | Progress::BlocksRuntime)
+}
+
+/// Returns whether two actors are branches of one task. The last resource of a branch is the
+/// address of its task.
+fn is_same_task(one: &Actor, other: &Actor) -> bool {
+    one.resources().last() == other.resources().last()
 }

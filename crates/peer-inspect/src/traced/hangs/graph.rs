@@ -1,24 +1,40 @@
-//! The wait-for graph of the threads and tasks of all nodes. A wait on a TCP connection leads to
-//! the actors that own the other end.
+//! The wait-for graph of the threads and tasks of all nodes.
 //!
-//! The two ends of a connection are matched by their addresses in the kernel's TCP table. The
-//! internal futures of hyper and h2 run no user code, but they are actors too, because they connect
-//! an awaited reply to a socket or a stream.
+//! An [`Edge`] leads from a waiting actor to a [`Target`], such as a lock. Each target has a list
+//! of [`Holder`]s, which are the actors that can end the wait. Suppose that a handler in node `a`
+//! takes a lock and calls node `b`, whose handler calls back into `a`:
 //!
-//! Two rules prevent false deadlocks:
+//! ```text
+//! actor          waits for           target of its edge     holder of that target
+//! a: transfer    connection 1        b's end of 1           b: audit
+//! b: audit       connection 2        a's end of 2           a: balance
+//! a: balance     the lock at 0x70    a's address 0x70       a: transfer
+//! ```
 //!
-//! - Memory still contains guards that have been dropped, so a resource may appear to have several
-//!   holders. A cycle counts only if all of them are stuck.
-//! - An actor that is reading from a connection does not owe a reply on it. Otherwise every idle
-//!   connection would be a cycle.
+//! Going from each actor to the holder of its target leads back to `transfer`. The module `cycles`
+//! decides whether such a cycle is a deadlock, and `chains` follows the edges for a report.
+//!
+//! The graph is built in four steps:
+//!
+//! 1. Index the connection ends of all nodes by their addresses in the kernel's TCP table. The
+//!    other end of a connection is the one with the local and the remote address swapped.
+//! 2. Find the connection of each HTTP/2 multiplexer, so that a stream leads to a connection, too.
+//! 3. Turn the waits of each actor into edges.
+//! 4. Add each actor to the holders of what it holds, and sort the most likely holder first. A
+//!    target may have several holders, because memory still contains guards that have been dropped.
+//!
+//! The internal futures of hyper and h2 run no user code, but they are actors too, because they
+//! connect an awaited reply to a socket or a stream.
 
-use std::collections::{HashMap, HashSet};
+use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::mem;
 
-use peer_base::diag::hang::{ChainLink, CycleEscape};
+use peer_base::diag::hang::ChainLink;
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::sort;
 
-use crate::traced::actor::{Actor, Holding, Progress, Resource, Wait, WaitKind};
+use crate::traced::actor::{Actor, Holding, Progress, Resource, WaitKind};
 use crate::traced::sockets::{Endpoint, Socket, Sockets};
 
 /// A snapshot of a node's actors and sockets.
@@ -29,408 +45,418 @@ pub(crate) struct NodeState<'a> {
     pub(crate) sockets: &'a Sockets,
 }
 
-/// Identifies an actor by the index of its node and its index within that node.
-pub(crate) type ActorId = (usize, usize);
+/// Identifies an actor in the graph.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct ActorId {
+    /// The index of the actor's node.
+    pub(super) node: usize,
+    /// The index of the actor within its node.
+    pub(super) index: usize,
+}
 
-/// A cycle in the wait-for graph. Each actor is paired with its edge to the next actor.
-type Ring = Vec<(ActorId, Edge)>;
-
-/// A resource that an actor can wait for, with the index of the resource's node.
+/// Something that an actor can wait for. `node` is the index of the node that has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Key {
-    Local(usize, Resource),
-    /// One end of a connection, or a listener. For HTTP/2, the last field selects a stream.
-    Endpoint(usize, Endpoint, Option<u64>),
+pub(super) enum Target {
+    /// A resource in the waiting actor's own node, such as a lock or a channel.
+    Local { node: usize, resource: Resource },
+    /// One end of a connection, or a listener. For HTTP/2, `stream` selects one request.
+    Endpoint {
+        node: usize,
+        endpoint: Endpoint,
+        stream: Option<u64>,
+    },
 }
 
-/// An edge from a waiting actor to the resource whose holders can end the wait.
+impl Target {
+    pub(super) fn node(self) -> usize {
+        match self {
+            Self::Local { node, .. } | Self::Endpoint { node, .. } => node,
+        }
+    }
+}
+
+/// An edge from a waiting actor to the target whose holders can end the wait.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Edge {
-    pub(crate) key: Key,
-    pub(crate) link: ChainLink,
+pub(super) struct Edge {
+    pub(super) target: Target,
+    pub(super) link: ChainLink,
     /// If the actor waits on a connection, the actor's own end of that connection.
-    pub(crate) from: Option<Endpoint>,
+    pub(super) own_end: Option<Endpoint>,
 }
 
+/// A waiting actor, with the first of its edges.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Waiter {
+    pub(super) id: ActorId,
+    pub(super) edge: Edge,
+}
+
+/// An actor that holds a target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Holder {
-    pub(crate) id: ActorId,
+pub(super) struct Holder {
+    pub(super) id: ActorId,
+    /// Whether the only evidence is the target's address on the actor's stack.
     pub(super) is_guess: bool,
     /// Whether the holder only waits for more data on the connection. Such a holder is not working
     /// on a request, so it is not expected to send an answer.
     pub(super) is_reader: bool,
 }
 
-pub(crate) struct Graph<'a> {
-    pub(crate) nodes: &'a [NodeState<'a>],
-    /// Maps each connection end to its node's index, its socket, and whether the node has accepted
-    /// the connection.
-    endpoints: HashMap<Endpoint, (usize, Socket, bool)>,
-    multiplexers: HashMap<(usize, u64), Endpoint>,
-    /// The holders of each resource, most likely first. There may be several, because a dropped
-    /// guard can still be visible in memory.
-    holders: HashMap<Key, Vec<Holder>>,
-    /// The first outgoing edge of each actor that has one, ordered by actor.
-    waiters: Vec<(ActorId, Edge)>,
+/// The sort key that puts the most likely holder of a target first. Earlier fields weigh more, and
+/// `false` comes before `true`.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct HolderRank {
+    is_reader: bool,
+    runs_no_user_code: bool,
+    waits_for_same_target: bool,
+    /// For a lock, an active holder is preferred, because its activity explains the wait.
+    is_inactive: bool,
+    /// For a connection, the newest request is preferred, because it is the one that failed.
+    stream: Reverse<Option<u64>>,
+    is_guess: bool,
+    is_uncontended: bool,
+    has_no_edge: bool,
+    waits_for_message: bool,
 }
 
-impl<'a> Graph<'a> {
-    pub(crate) fn of(nodes: &'a [NodeState<'a>]) -> Self {
-        let (endpoints, multiplexers, holders, waiters) = Default::default();
+/// A connection end that belongs to a node.
+#[derive(Clone, Copy)]
+struct NodeSocket {
+    node: usize,
+    socket: Socket,
+    /// This is false while the connection waits in the queue of the node's listener.
+    is_accepted: bool,
+}
+
+/// The connection end that a socket or an HTTP/2 stream uses.
+#[derive(Clone, Copy)]
+struct ConnectionUse {
+    endpoint: Endpoint,
+    stream: Option<u64>,
+}
+
+pub(crate) struct WaitGraph<'a> {
+    pub(super) nodes: &'a [NodeState<'a>],
+    sockets: HashMap<Endpoint, NodeSocket>,
+    /// The connection end of each HTTP/2 multiplexer, by the index of its node and its address.
+    multiplexers: HashMap<(usize, u64), Endpoint>,
+    /// The holders of each target, most likely first.
+    holders: HashMap<Target, Vec<Holder>>,
+    /// The actors that have an edge, ordered by id.
+    waiters: Vec<Waiter>,
+}
+
+impl<'a> WaitGraph<'a> {
+    pub(super) fn new(nodes: &'a [NodeState<'a>]) -> Self {
         let mut graph = Self {
             nodes,
-            endpoints,
-            multiplexers,
-            holders,
-            waiters,
+            sockets: HashMap::new(),
+            multiplexers: HashMap::new(),
+            holders: HashMap::new(),
+            waiters: Vec::new(),
         };
-        for (at, node) in nodes.iter().enumerate() {
-            let open = node
-                .sockets
-                .open
-                .values()
-                .filter(|it| !it.is_listener)
-                .map(|socket| (socket, true));
-            let all = open.chain(node.sockets.unaccepted.iter().map(|socket| (socket, false)));
-            graph.endpoints.extend(
-                all.map(|(socket, is_accepted)| (socket.endpoint, (at, *socket, is_accepted))),
-            );
-        }
-        for (id, actor) in graph.actors() {
-            for held in &actor.holds {
-                if let Holding::Multiplexer(address) = held
-                    && let Some((endpoint, _)) =
-                        actor.resources().find_map(|it| graph.endpoint(id.0, it))
-                {
-                    graph.multiplexers.insert((id.0, *address), endpoint);
+        graph.index_sockets();
+        graph.index_multiplexers();
+        graph.add_waiters();
+        graph.add_holders();
+        graph.sort_holders();
+        graph
+    }
+
+    fn index_sockets(&mut self) {
+        for (node, state) in self.nodes.iter().enumerate() {
+            for &socket in state.sockets.open.values() {
+                if !socket.is_listener {
+                    let accepted = NodeSocket {
+                        node,
+                        socket,
+                        is_accepted: true,
+                    };
+                    self.sockets.insert(socket.endpoint, accepted);
                 }
             }
-        }
-        let edges: Vec<_> = graph
-            .actors()
-            .map(|(id, _)| (id, graph.edges(id)))
-            .collect();
-        graph.holders = edges
-            .iter()
-            .flat_map(|(_, edges)| edges)
-            .map(|edge| (edge.key, Vec::new()))
-            .collect();
-        graph.waiters = edges
-            .into_iter()
-            .filter_map(|(id, edges)| Some((id, *edges.first()?)))
-            .collect();
-        graph.actors().for_each(|(id, _)| graph.add_holder(id));
-        let mut holders = std::mem::take(&mut graph.holders);
-        holders
-            .iter_mut()
-            .for_each(|(key, all)| sort::by_key(all, |holder| graph.order(*key, holder)));
-        Self { holders, ..graph }
-    }
-
-    pub(crate) fn actors(&self) -> impl Iterator<Item = (ActorId, &'a Actor)> + use<'a> {
-        let of_node = |(node, state): (usize, &'a NodeState<'a>)| {
-            state
-                .actors
-                .iter()
-                .enumerate()
-                .map(move |(at, actor)| ((node, at), actor))
-        };
-        self.nodes.iter().enumerate().flat_map(of_node)
-    }
-
-    pub(crate) fn actor(&self, (node, at): ActorId) -> &'a Actor {
-        &self.nodes[node].actors[at]
-    }
-
-    fn add_holder(&mut self, id: ActorId) {
-        let actor = self.actor(id);
-        // A task that awaits a reply on a `oneshot` channel does not count as holding that
-        // channel's sender. The task has sent the sender away with its request, but its memory may
-        // still contain a stale copy.
-        let own = actor
-            .wait()
-            .filter(|wait| wait.kind == WaitKind::Reply)
-            .and_then(|wait| wait.resource);
-        for held in &actor.holds {
-            let (resource, is_guess) = match *held {
-                Holding::Sure(resource) if Some(resource) != own => (resource, false),
-                Holding::Queued(address) => (Resource::Memory(address), false),
-                Holding::Guess(address) => (Resource::Memory(address), true),
-                _ => continue,
-            };
-            let add = |all: &mut Vec<Holder>, is_reader| {
-                if all.last().is_none_or(|last| last.id != id) {
-                    all.push(Holder {
-                        id,
-                        is_guess,
-                        is_reader,
-                    });
-                }
-            };
-            if let Some((endpoint, stream)) = self.endpoint(id.0, resource) {
-                let is_reader = self.is_reader(id, endpoint);
-                for stream in [stream, None] {
-                    add(
-                        self.holders
-                            .entry(Key::Endpoint(id.0, endpoint, stream))
-                            .or_default(),
-                        is_reader,
-                    );
-                }
-            } else if let Some(all) = self.holders.get_mut(&Key::Local(id.0, resource)) {
-                add(all, false);
+            for &socket in &state.sockets.unaccepted {
+                let queued = NodeSocket {
+                    node,
+                    socket,
+                    is_accepted: false,
+                };
+                self.sockets.insert(socket.endpoint, queued);
             }
         }
     }
 
+    /// Finds the connection of each multiplexer. The actor that holds a multiplexer also holds the
+    /// socket of its connection.
+    fn index_multiplexers(&mut self) {
+        for (id, actor) in self.actors() {
+            for holding in &actor.holds {
+                let Holding::Multiplexer(address) = *holding else {
+                    continue;
+                };
+                let connection = actor
+                    .resources()
+                    .find_map(|resource| self.connection_of(id.node, resource));
+                if let Some(connection) = connection {
+                    self.multiplexers
+                        .insert((id.node, address), connection.endpoint);
+                }
+            }
+        }
+    }
+
+    /// Records the waiting actors, and gives each awaited target an empty list of holders.
+    fn add_waiters(&mut self) {
+        for (id, _) in self.actors() {
+            let edges = self.edges(id);
+            for edge in &edges {
+                self.holders.entry(edge.target).or_default();
+            }
+            if let Some(&edge) = edges.first() {
+                self.waiters.push(Waiter { id, edge });
+            }
+        }
+    }
+
+    fn add_holders(&mut self) {
+        for (id, actor) in self.actors() {
+            // A task that awaits a reply on a `oneshot` channel does not count as holding that
+            // channel's sender. The task has sent the sender away with its request, but its memory
+            // may still contain a stale copy.
+            let awaited_reply = actor
+                .wait()
+                .filter(|wait| wait.kind == WaitKind::Reply)
+                .and_then(|wait| wait.resource);
+
+            for holding in &actor.holds {
+                let resource = match *holding {
+                    Holding::Sure(resource) if Some(resource) != awaited_reply => resource,
+                    Holding::Queued(address) | Holding::Guess(address) => Resource::Memory(address),
+                    _ => continue,
+                };
+                let holder = Holder {
+                    id,
+                    is_guess: matches!(holding, Holding::Guess(_)),
+                    is_reader: false,
+                };
+                self.add_holder(holder, resource);
+            }
+        }
+    }
+
+    /// Records the holder of a connection, or of a local resource that some actor waits for. The
+    /// holders of a connection are always needed, because the test may wait at its other end.
+    fn add_holder(&mut self, mut holder: Holder, resource: Resource) {
+        let node = holder.id.node;
+
+        if let Some(ConnectionUse { endpoint, stream }) = self.connection_of(node, resource) {
+            holder.is_reader = self.is_reader(holder.id, endpoint);
+            // The holder of one stream is also a holder of the connection as a whole.
+            for stream in [stream, None] {
+                let target = Target::Endpoint {
+                    node,
+                    endpoint,
+                    stream,
+                };
+                push_once(self.holders.entry(target).or_default(), holder);
+            }
+        } else if let Some(holders) = self.holders.get_mut(&Target::Local { node, resource }) {
+            push_once(holders, holder);
+        }
+    }
+
+    /// Returns whether the actor waits for nothing but more data on this connection end.
     fn is_reader(&self, id: ActorId, endpoint: Endpoint) -> bool {
-        let actor = self.actor(id);
-        let mut resources = actor
-            .waits
-            .iter()
-            .filter_map(|wait| wait.resource)
-            .peekable();
-        // An actor that waits on a socket with unread data must be waiting to write, not to read.
-        resources.peek().is_some()
-            && resources.all(|it| {
-                self.endpoint(id.0, it)
-                    .is_some_and(|(own, _)| own == endpoint)
-            })
-            && self
-                .socket(endpoint)
-                .is_none_or(|socket| !socket.has_unread_data)
-    }
-
-    /// Returns the sort key that puts the most likely holder of a resource first.
-    fn order(&self, key: Key, holder: &Holder) -> impl Ord + use<> {
-        let (actor, edge) = (self.actor(holder.id), edge_of(&self.waiters, holder.id));
-        let stream = actor.resources().find_map(|it| {
-            if let Resource::Stream(_, id) = it {
-                Some(id)
-            } else {
-                None
-            }
-        });
-        let is_connection = matches!(key, Key::Endpoint(..));
-        (
-            (
-                holder.is_reader,
-                actor.frames.is_empty(),
-                edge.is_some_and(|edge| edge.key == key),
-            ),
-            // For a lock, prefer a holder that is active (its progress is not `Progress::None`),
-            // since its activity explains the wait. For a connection, prefer the newest request,
-            // which is the one that failed.
-            (
-                is_connection || actor.progress == Progress::None,
-                std::cmp::Reverse(stream.filter(|_| is_connection)),
-            ),
-            (
-                holder.is_guess,
-                !actor.is_contended(),
-                edge.is_none(),
-                actor.waits_for(WaitKind::Message),
-            ),
-        )
-    }
-
-    /// Returns the connection end that a node's resource refers to, and the HTTP/2 stream id if
-    /// there is one.
-    fn endpoint(&self, node: usize, resource: Resource) -> Option<(Endpoint, Option<u64>)> {
-        match resource {
-            Resource::Socket(descriptor) => Some((
-                self.nodes[node].sockets.open.get(&descriptor)?.endpoint,
-                None,
-            )),
-            Resource::Stream(multiplexer, id) => {
-                Some((*self.multiplexers.get(&(node, multiplexer))?, Some(id)))
-            }
-            Resource::Memory(_) | Resource::Thread(_) => None,
+        let waits = &self.actor(id).waits;
+        let mut awaited = waits.iter().filter_map(|wait| wait.resource).peekable();
+        if awaited.peek().is_none() {
+            return false;
         }
+
+        let waits_only_on_connection = awaited.all(|resource| {
+            self.connection_of(id.node, resource)
+                .is_some_and(|connection| connection.endpoint == endpoint)
+        });
+        // An actor that waits on a socket with unread data must be waiting to write, not to read.
+        waits_only_on_connection && !self.has_unread_data(endpoint)
+    }
+
+    fn sort_holders(&mut self) {
+        let mut holders_by_target = mem::take(&mut self.holders);
+        for (target, holders) in &mut holders_by_target {
+            sort::by_key(holders, |holder| self.rank_holder(*target, holder));
+        }
+        self.holders = holders_by_target;
+    }
+
+    fn rank_holder(&self, target: Target, holder: &Holder) -> HolderRank {
+        let actor = self.actor(holder.id);
+        let edge = find_waiter(&self.waiters, holder.id).map(|waiter| waiter.edge);
+        let is_connection = matches!(target, Target::Endpoint { .. });
+        let stream = if is_connection {
+            held_stream(actor)
+        } else {
+            None
+        };
+
+        HolderRank {
+            is_reader: holder.is_reader,
+            runs_no_user_code: actor.frames.is_empty(),
+            waits_for_same_target: edge.is_some_and(|edge| edge.target == target),
+            is_inactive: is_connection || actor.progress == Progress::None,
+            stream: Reverse(stream),
+            is_guess: holder.is_guess,
+            is_uncontended: !actor.is_contended(),
+            has_no_edge: edge.is_none(),
+            waits_for_message: actor.waits_for(WaitKind::Message),
+        }
+    }
+
+    /// Returns the actors of all nodes, ordered by id.
+    pub(super) fn actors(&self) -> impl Iterator<Item = (ActorId, &'a Actor)> + use<'a> {
+        self.nodes.iter().enumerate().flat_map(|(node, state)| {
+            let actors = state.actors.iter().enumerate();
+            actors.map(move |(index, actor)| (ActorId { node, index }, actor))
+        })
+    }
+
+    pub(super) fn actor(&self, id: ActorId) -> &'a Actor {
+        &self.nodes[id.node].actors[id.index]
+    }
+
+    /// Returns the holders of a target, most likely first.
+    pub(super) fn holders(&self, target: Target) -> &[Holder] {
+        self.holders.get(&target).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns the actors that have an edge, ordered by id.
+    pub(super) fn waiters(&self) -> &[Waiter] {
+        &self.waiters
+    }
+
+    /// Returns the actors that wait for a target. Only each actor's first edge counts.
+    pub(super) fn waiters_for(&self, target: Target) -> impl Iterator<Item = ActorId> {
+        self.waiters
+            .iter()
+            .filter(move |waiter| waiter.edge.target == target)
+            .map(|waiter| waiter.id)
     }
 
     /// Returns the socket for this connection end, if it belongs to a node.
-    pub(crate) fn socket(&self, endpoint: Endpoint) -> Option<Socket> {
-        self.endpoints.get(&endpoint).map(|(_, socket, _)| *socket)
+    pub(super) fn socket(&self, endpoint: Endpoint) -> Option<Socket> {
+        self.sockets.get(&endpoint).map(|owned| owned.socket)
     }
 
-    /// Returns the edge to the other end of a connection, if that end belongs to a node.
-    pub(super) fn across(&self, from: Endpoint, stream: Option<u64>) -> Option<Edge> {
-        let (node, socket, is_accepted) = *self.endpoints.get(&from.other())?;
-        let (key, link) = match is_accepted {
-            true => (
-                Key::Endpoint(node, socket.endpoint, stream),
-                ChainLink::Connection,
-            ),
-            false => (
-                Key::Endpoint(node, self.nodes[node].sockets.listener(from.remote)?, None),
-                ChainLink::Listener,
-            ),
-        };
-        Some(Edge {
-            key,
-            link,
-            from: Some(from),
-        })
+    /// Returns whether this connection end belongs to a node, and has data that was not read yet.
+    pub(super) fn has_unread_data(&self, endpoint: Endpoint) -> bool {
+        self.socket(endpoint)
+            .is_some_and(|socket| socket.has_unread_data)
     }
 
     /// Returns an edge for each of the actor's waits that has a known target. Waits for a contended
     /// resource, such as a lock, come first. Waits for I/O come last.
     pub(super) fn edges(&self, id: ActorId) -> Vec<Edge> {
-        let mut waits: Vec<_> = self
+        let mut waits: Vec<(WaitKind, Resource)> = self
             .actor(id)
             .waits
             .iter()
-            .filter_map(|it| Some((it.kind, it.resource?)))
+            .filter_map(|wait| Some((wait.kind, wait.resource?)))
             .collect();
         sort::by_key(&mut waits, |wait| *wait);
-        let edge = |(kind, resource)| match kind {
-            WaitKind::Io => self
-                .endpoint(id.0, resource)
-                .and_then(|(from, stream)| self.across(from, stream)),
-            _ => Some(Edge {
-                key: Key::Local(id.0, resource),
-                link: ChainLink::Holds(kind),
-                from: None,
-            }),
-        };
-        waits.into_iter().filter_map(edge).collect()
+
+        waits
+            .into_iter()
+            .filter_map(|(kind, resource)| self.edge_for_wait(id.node, kind, resource))
+            .collect()
     }
 
-    /// Returns a connection on which the actor waits, and which it has opened to a process that is
-    /// not in the graph.
-    pub(super) fn way_outside(&self, id: ActorId) -> Option<Endpoint> {
-        let waits = self
-            .actor(id)
+    fn edge_for_wait(&self, node: usize, kind: WaitKind, resource: Resource) -> Option<Edge> {
+        if kind == WaitKind::Io {
+            let connection = self.connection_of(node, resource)?;
+            return self.edge_to_other_end(connection.endpoint, connection.stream);
+        }
+        Some(Edge {
+            target: Target::Local { node, resource },
+            link: ChainLink::Holds(kind),
+            own_end: None,
+        })
+    }
+
+    /// Returns the edge to the other end of a connection, if that end belongs to a node. If that
+    /// node has not accepted the connection, the edge leads to the node's listener.
+    pub(super) fn edge_to_other_end(&self, own_end: Endpoint, stream: Option<u64>) -> Option<Edge> {
+        let other = self.sockets.get(&own_end.other())?;
+        let node = other.node;
+
+        if other.is_accepted {
+            return Some(Edge {
+                target: Target::Endpoint {
+                    node,
+                    endpoint: other.socket.endpoint,
+                    stream,
+                },
+                link: ChainLink::Connection,
+                own_end: Some(own_end),
+            });
+        }
+        Some(Edge {
+            target: Target::Endpoint {
+                node,
+                endpoint: self.nodes[node].sockets.listener(own_end.remote)?,
+                stream: None,
+            },
+            link: ChainLink::Listener,
+            own_end: Some(own_end),
+        })
+    }
+
+    /// Returns the actor's end of a connection on which it waits, and which its node has opened as
+    /// a client.
+    pub(super) fn awaited_outgoing_connection(&self, id: ActorId) -> Option<Endpoint> {
+        let sockets = self.nodes[id.node].sockets;
+        self.actor(id)
             .waits
             .iter()
-            .filter(|wait| wait.kind == WaitKind::Io);
-        let mut endpoints = waits.filter_map(|wait| Some(self.endpoint(id.0, wait.resource?)?.0));
-        endpoints.find(|own| self.nodes[id.0].sockets.listener(own.local).is_none())
+            .filter(|wait| wait.kind == WaitKind::Io)
+            .filter_map(|wait| self.connection_of(id.node, wait.resource?))
+            .map(|connection| connection.endpoint)
+            .find(|own_end| sockets.listener(own_end.local).is_none())
     }
 
-    pub(crate) fn holders(&self, key: Key) -> &[Holder] {
-        self.holders.get(&key).map_or(&[], Vec::as_slice)
-    }
-
-    /// Returns the actors that wait for the resource `key`. Only each actor's first edge counts.
-    pub(super) fn waiters(&self, key: Key) -> impl Iterator<Item = ActorId> {
-        self.waiters
-            .iter()
-            .filter(move |(_, edge)| edge.key == key)
-            .map(|(id, _)| *id)
-    }
-
-    /// Returns all cycles, each with the event that could break it. Cycles that nothing can break
-    /// come first.
-    pub(crate) fn cycles(&self) -> Vec<(Ring, Option<CycleEscape>)> {
-        let (mut cycles, mut seen) = (Vec::new(), HashSet::new());
-        for tolerated in [None, Some(CycleEscape::Timer), Some(CycleEscape::Other)] {
-            let stuck = self.stuck(tolerated);
-            for start in &stuck {
-                let next = |(_, edge): &(ActorId, Edge)| {
-                    let holder = self.holders(edge.key).first()?.id;
-                    Some((holder, edge_of(&stuck, holder)?))
-                };
-                let walk = std::iter::successors(Some(*start), next);
-                let path: Vec<_> = walk.take_while(|(id, _)| seen.insert(*id)).collect();
-                let repeated = path.last().and_then(next);
-                if let Some(at) = path
-                    .iter()
-                    .position(|(id, _)| repeated.is_some_and(|(it, _)| it == *id))
-                {
-                    let cycle = path[at..].to_vec();
-                    cycles
-                        .extend((!self.has_idle_connection(&cycle)).then_some((cycle, tolerated)));
-                }
-            }
+    /// Returns the connection end that a node's resource refers to, if it is a socket or a stream.
+    fn connection_of(&self, node: usize, resource: Resource) -> Option<ConnectionUse> {
+        match resource {
+            Resource::Socket(descriptor) => Some(ConnectionUse {
+                endpoint: self.nodes[node].sockets.open.get(&descriptor)?.endpoint,
+                stream: None,
+            }),
+            Resource::Stream(multiplexer, stream) => Some(ConnectionUse {
+                endpoint: *self.multiplexers.get(&(node, multiplexer))?,
+                stream: Some(stream),
+            }),
+            Resource::Memory(_) | Resource::Thread(_) => None,
         }
-        cycles
-    }
-
-    /// Returns whether both ends of one connection in the cycle wait for data, as in a proxy or a
-    /// duplex link. Such a cycle is not a deadlock, because a pending request would show up as
-    /// unread data.
-    fn has_idle_connection(&self, cycle: &[(ActorId, Edge)]) -> bool {
-        let reads = |end: &Endpoint| {
-            self.socket(*end)
-                .is_some_and(|socket| !socket.has_unread_data)
-        };
-        let readers: HashSet<Endpoint> = cycle
-            .iter()
-            .filter_map(|(_, edge)| edge.from)
-            .filter(reads)
-            .collect();
-        readers.iter().any(|end| readers.contains(&end.other()))
-    }
-
-    /// Returns the actors whose waits can never end. A wait that has a `CycleEscape`, such as a timeout,
-    /// still counts as endless if its `CycleEscape` is less than or equal to `tolerated`.
-    fn stuck(&self, tolerated: Option<CycleEscape>) -> Vec<(ActorId, Edge)> {
-        let mut stuck = self.waiters.clone();
-        stuck.retain(|(id, _)| self.actor(*id).is_still() && way_out(self.actor(*id)) <= tolerated);
-        // A resource may become free if one of its holders can continue. The actors that wait for
-        // that resource can then continue too.
-        let (mut next, mut behind) = (Vec::new(), HashMap::<Key, Vec<Key>>::new());
-        for key in stuck
-            .iter()
-            .map(|(_, edge)| edge.key)
-            .collect::<HashSet<_>>()
-        {
-            let mut holders = self
-                .holders(key)
-                .iter()
-                .filter(|holder| !holder.is_reader)
-                .peekable();
-            next.extend(holders.peek().is_none().then_some(key));
-            for holder in holders {
-                edge_of(&stuck, holder.id)
-                    .map_or(&mut next, |edge| behind.entry(edge.key).or_default())
-                    .push(key);
-            }
-        }
-        // That includes the holders that only their source code rules out, because a guess must not
-        // make a proof.
-        for (id, actor) in self.actors() {
-            for held in &actor.holds {
-                let Holding::Doubtful(address) = held else {
-                    continue;
-                };
-                let key = Key::Local(id.0, Resource::Memory(*address));
-                edge_of(&stuck, id)
-                    .map_or(&mut next, |edge| behind.entry(edge.key).or_default())
-                    .push(key);
-            }
-        }
-        let mut free = HashSet::new();
-        while let Some(key) = next.pop() {
-            free.insert(key);
-            next.extend(behind.remove(&key).unwrap_or_default());
-        }
-        stuck.retain(|(_, edge)| !free.contains(&edge.key));
-        stuck
     }
 }
 
-/// Finds the edge of an actor in a list that is ordered by actor.
-fn edge_of(waiters: &[(ActorId, Edge)], id: ActorId) -> Option<Edge> {
-    waiters
-        .binary_search_by_key(&id, |(id, _)| *id)
-        .ok()
-        .map(|at| waiters[at].1)
+/// Finds an actor in a list of waiters that is ordered by id.
+pub(super) fn find_waiter(waiters: &[Waiter], id: ActorId) -> Option<Waiter> {
+    let index = waiters.binary_search_by_key(&id, |waiter| waiter.id).ok()?;
+    Some(waiters[index])
 }
 
-/// Returns what else could end an actor's wait if the resource that it mainly waits for never
-/// becomes available.
-fn way_out(actor: &Actor) -> Option<CycleEscape> {
-    let is_one = |wait: &Wait| *wait == actor.waits[0];
-    // These waits can end without the known holder. Another task in a `JoinSet` may finish, and a
-    // semaphore permit may be stored in a place that the inspection does not see.
-    if !actor.waits.iter().all(is_one)
-        || actor.waits_for(WaitKind::JoinAny)
-        || actor.waits_for(WaitKind::Permit)
-    {
-        return Some(CycleEscape::Other);
+/// Appends a holder unless its actor is already listed. The actors are added one after another, so
+/// only the last entry can be the same actor.
+fn push_once(holders: &mut Vec<Holder>, holder: Holder) {
+    if holders.last().is_none_or(|last| last.id != holder.id) {
+        holders.push(holder);
     }
-    actor.has_timeout.then_some(CycleEscape::Timer)
+}
+
+/// Returns the id of the first HTTP/2 stream that the actor holds.
+fn held_stream(actor: &Actor) -> Option<u64> {
+    actor.resources().find_map(|resource| match resource {
+        Resource::Stream(_, stream) => Some(stream),
+        _ => None,
+    })
 }

@@ -18,74 +18,109 @@ use crate::traced::sockets::Sockets;
 use crate::traced::tasks::{BOUNDED_CHANNELS, PARKING_LOCKS, Tasks};
 use crate::traced::thread::Thread;
 
-/// Adds to `actor` what its thread waits for and which resources it holds. Both are derived from
-/// the thread's current system call and local variables.
-pub(super) fn complete(
-    actor: &mut Actor,
-    thread: &Thread,
-    (pid, memory, sockets): (u32, &Memory, &Sockets),
-    tasks: Option<&Tasks<'_>>,
-) {
-    let call = thread.tid.and_then(|tid| os::blocked_call(pid, tid));
-    let descriptor = call
-        .filter(|call| call.stack_pointer == thread.stack_pointer)
-        .and_then(|call| call.descriptor);
-    if let Some(socket) = descriptor
-        .filter(|it| sockets.open.contains_key(it))
-        .map(Resource::Socket)
-    {
-        actor.waits = vec![Wait {
-            kind: WaitKind::Io,
-            resource: Some(socket),
-        }];
-        actor.holds.push(Holding::Sure(socket));
-    }
-    actor.holds.extend(
-        thread
-            .tid
-            .map(|tid| Holding::Sure(Resource::Thread(tid.into()))),
-    );
-    for wait in &mut actor.waits {
-        // Threads that wait for these locks and channels sleep on a per-thread futex. The futex
-        // does not identify the lock or channel, so read its address from the `self` argument.
-        let argument = |types: &[&str]| {
-            let name = types.iter().find(|name| thread.is_in(name))?;
-            let mut calls = thread
-                .calls
-                .iter()
-                .filter(|call| call.function.contains(name));
-            calls
-                .find_map(|call| tasks?.pointer(call, &format!("&{name}")))
-                .map(Resource::Memory)
-        };
-        let found = match wait.kind {
-            WaitKind::Lock => argument(&PARKING_LOCKS),
-            WaitKind::FullChannel => argument(&BOUNDED_CHANNELS),
-            // The futex word contains the id of the joined thread. The kernel clears the word when
-            // that thread exits.
-            WaitKind::Join => thread
-                .futex
-                .and_then(|at| memory.reader().number(at, 4))
-                .map(Resource::Thread),
-            _ => None,
-        };
-        wait.resource = found.or(wait.resource);
-    }
-    // Skip a thread in `block_on`, because its future is read separately, as a task.
-    if actor.is_in_runtime || !actor.is_in_block_on() {
-        actor
-            .holds
-            .extend(tasks.map(|tasks| tasks.held_by(thread)).unwrap_or_default());
-    }
-    let released = released(actor, thread);
-    actor
-        .holds
-        .retain(|held| !matches!(held, Holding::Doubtful(lock) if released.contains(lock)));
+/// The size of a futex word, in bytes.
+const FUTEX_SIZE: u64 = 4;
+
+/// Reads what the threads of one running process wait for and hold.
+pub(super) struct ThreadReader<'a> {
+    pub(super) pid: u32,
+    pub(super) memory: &'a Memory,
+    pub(super) sockets: &'a Sockets,
+    /// Reads local variables. Without it, only system calls and futexes are used.
+    pub(super) tasks: Option<&'a Tasks<'a>>,
 }
 
-/// Returns values that include the address of the lock, if the thread has released one to wait on a
-/// condition variable.
-fn released<'a>(actor: &Actor, thread: &'a Thread) -> &'a [u64] {
+impl ThreadReader<'_> {
+    /// Adds to `actor` what its thread waits for and which resources it holds. Both are derived
+    /// from the thread's current system call and local variables.
+    pub(super) fn add_waits_and_holdings(&self, actor: &mut Actor, thread: &Thread) {
+        if let Some(socket) = self.awaited_socket(thread) {
+            actor.waits = vec![Wait {
+                kind: WaitKind::Io,
+                resource: Some(socket),
+            }];
+            actor.holds.push(Holding::Sure(socket));
+        }
+        if let Some(tid) = thread.tid {
+            // A thread holds its own id, because a thread that joins it waits for that id.
+            actor
+                .holds
+                .push(Holding::Sure(Resource::Thread(tid.into())));
+        }
+
+        for wait in &mut actor.waits {
+            if let Some(resource) = self.awaited_resource(thread, wait.kind) {
+                wait.resource = Some(resource);
+            }
+        }
+
+        // Skip a thread in `block_on`, because its future is read separately, as a task.
+        if !only_awaits_future(actor)
+            && let Some(tasks) = self.tasks
+        {
+            actor.holds.extend(tasks.read_holdings(thread));
+        }
+
+        let released = possibly_released_locks(actor, thread);
+        actor.holds.retain(|holding| match holding {
+            Holding::Doubtful(lock) => !released.contains(lock),
+            _ => true,
+        });
+    }
+
+    /// Returns the TCP socket on which the thread is blocked in a system call.
+    fn awaited_socket(&self, thread: &Thread) -> Option<Resource> {
+        let call = os::blocked_call(self.pid, thread.tid?)?;
+        if call.stack_pointer != thread.stack_pointer {
+            // The thread has moved on since its stack was sampled.
+            return None;
+        }
+
+        let descriptor = call.descriptor?;
+        let is_socket = self.sockets.open.contains_key(&descriptor);
+        is_socket.then_some(Resource::Socket(descriptor))
+    }
+
+    /// Returns the resource of a wait for which the address of the futex does not identify it.
+    fn awaited_resource(&self, thread: &Thread, kind: WaitKind) -> Option<Resource> {
+        match kind {
+            // Threads that wait for these locks and channels sleep on a per-thread futex. So the
+            // address of the lock or channel must be read from the `self` argument.
+            WaitKind::Lock => self.read_self_argument(thread, &PARKING_LOCKS),
+            WaitKind::FullChannel => self.read_self_argument(thread, &BOUNDED_CHANNELS),
+            // The futex word contains the id of the joined thread. The kernel clears the word when
+            // that thread exits.
+            WaitKind::Join => {
+                let joined_tid = self.memory.reader().number(thread.futex?, FUTEX_SIZE)?;
+                Some(Resource::Thread(joined_tid))
+            }
+            _ => None,
+        }
+    }
+
+    /// If the thread is in a method of one of these types, returns the value that it was called on.
+    fn read_self_argument(&self, thread: &Thread, type_paths: &[&str]) -> Option<Resource> {
+        let tasks = self.tasks?;
+        let type_path = type_paths.iter().find(|path| thread.is_in(path))?;
+        let reference_type = format!("&{type_path}");
+
+        thread
+            .calls
+            .iter()
+            .filter(|call| call.function.contains(type_path))
+            .find_map(|call| tasks.read_local_pointer(call, &reference_type))
+            .map(Resource::Memory)
+    }
+}
+
+/// Returns whether the actor is a thread that waits in `block_on`, and is not polling a task.
+fn only_awaits_future(actor: &Actor) -> bool {
+    actor.is_in_block_on() && !actor.is_in_runtime
+}
+
+/// If the thread has released a lock to wait on a condition variable, returns stack words that
+/// include the address of that lock.
+fn possibly_released_locks<'a>(actor: &Actor, thread: &'a Thread) -> &'a [u64] {
     if actor.waits_for(WaitKind::Event) {
         thread.words_of_callee()
     } else {
@@ -98,44 +133,57 @@ fn released<'a>(actor: &Actor, thread: &'a Thread) -> &'a [u64] {
 /// stack for the lock's address, because a guard points to its lock.
 ///
 /// The first entries of `actors` correspond to `threads`.
-pub(super) fn guess(actors: &mut [Actor], threads: &[&Thread]) {
-    let is_guessed = |it: &&Actor| it.waits_for(WaitKind::Lock) || it.waits_for(WaitKind::Join);
-    let mut awaited: HashSet<u64> = actors
+pub(super) fn guess_holders(actors: &mut [Actor], threads: &[&Thread]) {
+    let without_holder = awaited_addresses_without_holder(actors);
+    if without_holder.is_empty() {
+        return;
+    }
+
+    for (thread, actor) in threads.iter().zip(actors) {
+        // The stack of a thread in `block_on` contains many stale values.
+        if only_awaits_future(actor) {
+            continue;
+        }
+
+        // Exclude two false matches: a lock that the thread itself waits for, and a lock that it
+        // has released to wait on a condition variable.
+        let awaited = actor.awaited_address();
+        let released = possibly_released_locks(actor, thread);
+        let guessed: HashSet<u64> = thread
+            .words
+            .iter()
+            .filter(|word| without_holder.contains(word))
+            .filter(|word| Some(**word) != awaited && !released.contains(word))
+            .copied()
+            .collect();
+        actor.holds.extend(guessed.into_iter().map(Holding::Guess));
+    }
+}
+
+/// Returns the addresses of the locks and tasks that some actor waits for, and that no actor is
+/// known to hold.
+fn awaited_addresses_without_holder(actors: &[Actor]) -> HashSet<u64> {
+    let mut addresses: HashSet<u64> = actors
         .iter()
-        .filter(is_guessed)
+        .filter(|actor| actor.waits_for(WaitKind::Lock) || actor.waits_for(WaitKind::Join))
         .filter_map(Actor::awaited_address)
         .collect();
-    for actor in &*actors {
+
+    for actor in actors {
         // If a task seems to hold the lock that it waits for, do not count it as the holder. Its
         // memory may still contain the bytes of an earlier, dropped guard for the same lock.
-        let own = actor.awaited_address().filter(|_| !actor.is_thread);
+        let stale_lock = if actor.is_thread {
+            None
+        } else {
+            actor.awaited_address()
+        };
         for resource in actor.resources() {
             if let Resource::Memory(held) = resource
-                && Some(held) != own
+                && Some(held) != stale_lock
             {
-                awaited.remove(&held);
+                addresses.remove(&held);
             }
         }
     }
-    // Skip threads in `block_on`, whose stacks contain many stale values.
-    let may_hold =
-        |actor: &Actor| !awaited.is_empty() && (actor.is_in_runtime || !actor.is_in_block_on());
-    for (thread, actor) in threads
-        .iter()
-        .zip(actors)
-        .filter(|(_, actor)| may_hold(actor))
-    {
-        // Exclude two false matches: a lock that the thread itself waits for, and a lock that it
-        // released to wait on a condition variable.
-        let (own, released) = (actor.awaited_address(), released(actor, thread));
-        let words = thread
-            .words
-            .iter()
-            .filter(|word| awaited.contains(word) && Some(**word) != own);
-        let held: HashSet<u64> = words
-            .filter(|word| !released.contains(word))
-            .copied()
-            .collect();
-        actor.holds.extend(held.into_iter().map(Holding::Guess));
-    }
+    addresses
 }

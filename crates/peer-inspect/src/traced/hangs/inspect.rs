@@ -1,22 +1,29 @@
 //! Collects the state of the threads and tasks of a running node.
+//!
+//! The sampled stacks give the threads. If the node runs on this machine, its memory also gives
+//! what those threads hold, and the tokio tasks. Threads and tasks are then watched for progress.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use peer_base::diag::libraries::{UnrecognisedItem, tokio};
 use peer_base::util::timeouts::{self, Deadline};
 
-use super::holders;
-use super::movement::{self, Watched};
+use super::holders::{self, ThreadReader};
+use super::movement::{self, WatchedProcess, WatchedTask};
 use crate::traced::actor::{Actor, Progress, Spawned};
 use crate::traced::memory::Memory;
-use crate::traced::module;
+use crate::traced::module::{self, Module};
 use crate::traced::progress::Baseline;
 use crate::traced::sample::Sample;
 use crate::traced::sockets::Sockets;
 use crate::traced::tasks::{Task, Tasks};
 use crate::traced::thread::Thread;
-use crate::traced::traffic::snapshots::Earlier;
+use crate::traced::traffic::snapshots::HeapCopies;
+
+/// How many tasks are read between two checks of the deadline.
+const TASKS_PER_DEADLINE_CHECK: usize = 64;
 
 /// The state of a node's threads, tasks and sockets.
 #[derive(Default)]
@@ -28,123 +35,90 @@ pub(crate) struct Inspection {
     pub(crate) earlier: Option<Vec<Actor>>,
     pub(crate) sockets: Sockets,
     pub(crate) spawned: Spawned,
-    /// The number of threads, and the number of tasks, that run no user code.
-    pub(crate) others: [usize; 2],
+    pub(super) threads_without_user_code: usize,
+    pub(super) tasks_without_user_code: usize,
     /// Notes on which information could not be collected, and why.
     pub(crate) notes: BTreeSet<String>,
     pub(crate) unrecognised: Vec<UnrecognisedItem>,
 }
 
+/// A node on this machine whose memory can be read.
+struct LocalNode<'a> {
+    pid: u32,
+    baseline: &'a Baseline,
+    memory: Memory,
+    /// The node's executable, and its address range in the process.
+    executable: Option<(&'static Module, Range<u64>)>,
+    threads: &'a [Thread],
+    /// The threads that run user code. They correspond to the first entries of the node's actors.
+    user_threads: &'a [&'a Thread],
+    has_runtime: bool,
+    /// Whether a signal has stopped the process.
+    is_stopped: bool,
+}
+
 impl Inspection {
-    /// Inspects a node, spending at most `budget` on reading tasks. `earlier` is the node's memory
-    /// as copied while the test waited for an answer, and may take as long again.
+    /// Inspects a node, spending at most `budget` on reading tasks. `process` is given if the node
+    /// runs on this machine. `heap_copies` were taken while the test waited for an answer, and
+    /// reading them may take as long again.
     pub(crate) fn of(
         (sample, process): (&Sample, Option<(u32, &Baseline)>),
         threads: &[Thread],
-        earlier: Option<&Earlier>,
+        heap_copies: Option<&HeapCopies>,
         budget: Duration,
     ) -> Self {
-        let (users, actors): (Vec<&Thread>, Vec<Actor>) = threads
-            .iter()
-            .filter_map(|it| Some((it, it.actor()?)))
-            .unzip();
-        let mut node = Self {
-            others: [threads.len() - users.len(), 0],
-            actors,
-            ..Self::default()
-        };
-        let has_runtime = threads
-            .iter()
-            .any(|it| it.is_in(tokio::RUNTIME_MODULE) && !it.is_in_own("util::io_thread"));
+        let mut inspection = Self::default();
+        let user_threads = inspection.add_threads(threads);
+        let has_user_threads = !user_threads.is_empty();
+        let has_runtime = threads.iter().any(runs_nodes_runtime);
+
         let executable = module::executable(sample);
-        if executable
-            .as_ref()
-            .is_some_and(|(module, _)| module.lacks_lines(!users.is_empty()))
+        if let Some((module, _)) = &executable
+            && module.lacks_lines(has_user_threads)
         {
-            node.note(
+            inspection.note(
                 "source lines are missing: build the program with `debug = true` and \
                  `strip = false` in its cargo profile",
             );
         }
-        node.sockets = process.map(|(pid, _)| Sockets::of(pid)).unwrap_or_default();
-        match process.map(|(pid, baseline)| (pid, baseline, Memory::of(pid))) {
-            _ if !has_runtime && users.is_empty() => {}
-            Some((pid, baseline, Ok(memory))) => {
-                let needs_types = has_runtime
-                    || !node.sockets.open.is_empty()
-                    || node.actors.iter().any(Actor::is_contended);
-                let tasks = executable
-                    .filter(|_| needs_types)
-                    .map(|(module, image)| Tasks {
-                        types: module.tasks(),
-                        memory: &memory,
-                        image,
-                    });
-                for (thread, actor) in users.iter().zip(&mut node.actors) {
-                    holders::complete(actor, thread, (pid, &memory, &node.sockets), tasks.as_ref());
+
+        if let Some((pid, baseline)) = process {
+            inspection.sockets = Sockets::of(pid);
+            match Memory::of(pid) {
+                Ok(memory) if has_runtime || has_user_threads => {
+                    let node = LocalNode {
+                        pid,
+                        baseline,
+                        memory,
+                        executable,
+                        threads,
+                        user_threads: &user_threads,
+                        has_runtime,
+                        is_stopped: sample.is_stopped(),
+                    };
+                    inspection.inspect_memory(&node, heap_copies, budget);
                 }
-                let read = tasks
-                    .as_ref()
-                    .filter(|_| has_runtime)
-                    .map(|tasks| node.read(tasks, &users, budget));
-                let watched = read.unwrap_or_default();
-                for spawned in node
-                    .actors
-                    .iter()
-                    .map(|it| it.spawned)
-                    .chain(watched.iter().map(Watched::spawned))
-                {
-                    *node.spawned.entry(spawned).or_default() += 1;
-                }
-                let process = movement::Process {
-                    pid,
-                    baseline,
-                    threads,
-                    users: &users,
-                    tasks: tasks.as_ref(),
-                };
-                let longest = if sample.is_stopped() {
-                    Duration::ZERO
-                } else {
-                    budget / 2
-                };
-                movement::watch(&process, &mut node.actors, watched, longest);
-                if sample.is_stopped() {
-                    // In a process that a signal has stopped, a task that was being polled stays on
-                    // its thread indefinitely. Do not report such a task as blocking the runtime.
-                    node.actors
-                        .iter_mut()
-                        .for_each(|actor| actor.progress = Progress::None);
-                }
-                if let Some((tasks, earlier)) = tasks.as_ref().zip(earlier) {
-                    // Most of the time goes into types, and those of a cancelled handler are first
-                    // needed here.
-                    node.read_copies(tasks, earlier, &users, budget);
-                }
-                node.unrecognised = tasks
-                    .filter(|_| has_runtime)
-                    .map(|tasks| tasks.unrecognised())
-                    .unwrap_or_default();
+                Err(error) if has_runtime => inspection.note(&format!(
+                    "async tasks are missing: the memory of the node cannot be read: {error}"
+                )),
+                Ok(_) | Err(_) => {}
             }
-            Some((.., Err(error))) if has_runtime => node.note(&format!(
-                "async tasks are missing: the memory of the node cannot be read: {error}"
-            )),
-            None if has_runtime => {
-                node.note("async tasks are missing: `peer` reads them only on this machine")
-            }
-            _ => {}
+        } else if has_runtime {
+            inspection.note("async tasks are missing: `peer` reads them only on this machine");
         }
-        node.earlier
-            .iter_mut()
-            .chain([&mut node.actors])
-            .for_each(|actors| holders::guess(actors, &users));
-        node
+
+        if let Some(earlier_actors) = &mut inspection.earlier {
+            holders::guess_holders(earlier_actors, &user_threads);
+        }
+        holders::guess_holders(&mut inspection.actors, &user_threads);
+        inspection
     }
 
+    /// Returns the result for a node whose inspection has panicked.
     pub(crate) fn failed() -> Self {
-        let mut node = Self::default();
-        node.note("threads and tasks are missing: `peer` panicked while it read them");
-        node
+        let mut inspection = Self::default();
+        inspection.note("threads and tasks are missing: `peer` panicked while it read them");
+        inspection
     }
 
     /// Whether all information about the node could be collected.
@@ -156,87 +130,230 @@ impl Inspection {
         self.notes.insert(note.to_owned());
     }
 
+    /// Adds an actor for each thread that runs user code, and returns those threads.
+    fn add_threads<'a>(&mut self, threads: &'a [Thread]) -> Vec<&'a Thread> {
+        let mut user_threads = Vec::new();
+        for thread in threads {
+            match thread.actor() {
+                Some(actor) => {
+                    self.actors.push(actor);
+                    user_threads.push(thread);
+                }
+                None => self.threads_without_user_code += 1,
+            }
+        }
+        user_threads
+    }
+
+    /// Adds everything that needs the memory of the node: what its threads hold, its tasks, and the
+    /// progress of both.
+    fn inspect_memory(
+        &mut self,
+        node: &LocalNode<'_>,
+        heap_copies: Option<&HeapCopies>,
+        budget: Duration,
+    ) {
+        let tasks = self.load_types_if_needed(node);
+        let tasks = tasks.as_ref();
+
+        let thread_reader = ThreadReader {
+            pid: node.pid,
+            memory: &node.memory,
+            sockets: &self.sockets,
+            tasks,
+        };
+        for (thread, actor) in node.user_threads.iter().zip(&mut self.actors) {
+            thread_reader.add_waits_and_holdings(actor, thread);
+        }
+
+        let watched_tasks = match tasks {
+            Some(tasks) if node.has_runtime => self.read_tasks(tasks, node.user_threads, budget),
+            _ => Vec::new(),
+        };
+        self.count_spawned(&watched_tasks);
+        self.watch_progress(node, tasks, watched_tasks, budget);
+
+        let Some(tasks) = tasks else { return };
+        if let Some(heap_copies) = heap_copies {
+            // The copies get a whole budget of their own. Most of the time goes into reading types,
+            // and the types of a cancelled handler are first needed here.
+            self.read_heap_copies(tasks, heap_copies, node.user_threads, budget);
+        }
+        if node.has_runtime {
+            self.unrecognised = tasks.unrecognised();
+        }
+    }
+
+    /// Returns a reader of typed values, unless the node has no tasks, sockets or contended threads
+    /// that would need one.
+    fn load_types_if_needed<'a>(&self, node: &'a LocalNode<'_>) -> Option<Tasks<'a>> {
+        let needs_types = node.has_runtime
+            || !self.sockets.open.is_empty()
+            || self.actors.iter().any(Actor::is_contended);
+        if !needs_types {
+            return None;
+        }
+
+        let (module, image) = node.executable.clone()?;
+        Some(Tasks {
+            types: module.tasks(),
+            memory: &node.memory,
+            image,
+        })
+    }
+
+    /// Counts the threads and tasks of each kind. This must precede the watching, which adds one
+    /// actor for each branch of a task.
+    fn count_spawned(&mut self, watched_tasks: &[WatchedTask]) {
+        let thread_kinds = self.actors.iter().map(|actor| actor.spawned);
+        let task_kinds = watched_tasks.iter().map(|watched| watched.task.kind());
+        for kind in thread_kinds.chain(task_kinds) {
+            *self.spawned.entry(kind).or_default() += 1;
+        }
+    }
+
+    /// Determines the progress of the threads and tasks, and adds the tasks to the actors.
+    fn watch_progress(
+        &mut self,
+        node: &LocalNode<'_>,
+        tasks: Option<&Tasks<'_>>,
+        watched_tasks: Vec<WatchedTask>,
+        budget: Duration,
+    ) {
+        let process = WatchedProcess {
+            pid: node.pid,
+            baseline: node.baseline,
+            threads: node.threads,
+            user_threads: node.user_threads,
+            tasks,
+        };
+        let time_limit = if node.is_stopped {
+            Duration::ZERO
+        } else {
+            budget / 2
+        };
+        movement::watch(&process, &mut self.actors, watched_tasks, time_limit);
+
+        if node.is_stopped {
+            // In a process that a signal has stopped, a task that was being polled stays on its
+            // thread indefinitely. Do not report such a task as blocking the runtime.
+            for actor in &mut self.actors {
+                actor.progress = Progress::None;
+            }
+        }
+    }
+
     /// Returns the tasks that wait in user code, that drive a connection in a library, or that are
     /// running.
-    fn read(&mut self, tasks: &Tasks<'_>, users: &[&Thread], budget: Duration) -> Vec<Watched> {
+    fn read_tasks(
+        &mut self,
+        tasks: &Tasks<'_>,
+        user_threads: &[&Thread],
+        budget: Duration,
+    ) -> Vec<WatchedTask> {
         // Give the search only part of the budget, to leave time for reading the tasks that it
         // finds.
-        let (search, deadline) = (Deadline::after(budget * 3 / 4), Deadline::after(budget));
-        let in_block_on = users
-            .iter()
-            .zip(&self.actors)
-            .filter(|(_, actor)| actor.is_in_block_on());
-        let futures: Vec<Option<Task>> = in_block_on
-            .map(|(thread, _)| tasks.blocked_on(thread))
-            .collect();
-        let all: Vec<Task> = futures
-            .iter()
-            .flatten()
-            .copied()
-            .chain(tasks.find(search, &mut self.notes))
-            .collect();
-        if futures.iter().any(Option::is_none) && self.notes.is_empty() {
-            self.note(
-                "async tasks are missing: to show a future that runs in `block_on`, such as an \
-                 async `main`, build the program with `opt-level = 0`",
-            );
+        let search_deadline = Deadline::after(budget * 3 / 4);
+        let read_deadline = Deadline::after(budget);
+
+        let found = self.find_tasks(tasks, user_threads, search_deadline);
+        let has_search_timed_out = search_deadline.remaining().is_zero();
+
+        let mut read = Vec::new();
+        for batch in found.chunks(TASKS_PER_DEADLINE_CHECK) {
+            if read_deadline.remaining().is_zero() {
+                break;
+            }
+            for &task in batch {
+                read.push(WatchedTask::new(task, tasks.read(task)));
+            }
         }
-        let is_cut = search.remaining().is_zero();
-        let in_time = all
-            .chunks(64)
-            .take_while(|_| !deadline.remaining().is_zero())
-            .flatten();
-        let mut read: Vec<_> = in_time
-            .map(|task| Watched::new(*task, tasks.read(*task)))
-            .collect();
-        if is_cut || read.len() < all.len() {
+        if has_search_timed_out || read.len() < found.len() {
             self.note(&format!(
                 "the list of tasks is cut short: the time limit for reading tasks is {}",
                 timeouts::format_duration(budget)
             ));
         }
-        let is_users = |it: &Watched| {
-            it.first.is_running || it.first.branches.iter().any(|it| !it.frames.is_empty())
-        };
-        self.others[1] = read.iter().filter(|it| !is_users(it)).count();
-        read.retain(|it| it.first.is_running || !it.first.branches.is_empty());
+
+        self.tasks_without_user_code = read
+            .iter()
+            .filter(|watched| !watched.sample.may_run_user_code())
+            .count();
+        read.retain(|watched| watched.sample.is_running || !watched.sample.branches.is_empty());
         read
+    }
+
+    /// Returns the futures that threads run in `block_on`, followed by the spawned tasks.
+    fn find_tasks(
+        &mut self,
+        tasks: &Tasks<'_>,
+        user_threads: &[&Thread],
+        deadline: Deadline,
+    ) -> Vec<Task> {
+        let mut found = Vec::new();
+        let mut has_hidden_future = false;
+        for (thread, actor) in user_threads.iter().zip(&self.actors) {
+            if actor.is_in_block_on() {
+                match tasks.blocked_on(thread) {
+                    Some(future) => found.push(future),
+                    None => has_hidden_future = true,
+                }
+            }
+        }
+
+        found.extend(tasks.find(deadline, &mut self.notes));
+
+        // Another note, such as one about missing debug information, may already give the reason.
+        if has_hidden_future && self.notes.is_empty() {
+            self.note(
+                "async tasks are missing: to show a future that runs in `block_on`, such as an \
+                 async `main`, build the program with `opt-level = 0`",
+            );
+        }
+        found
     }
 
     /// Reads the tasks from the newer heap copy. A task that differs in the older copy counts as
     /// making progress.
-    fn read_copies(
+    fn read_heap_copies(
         &mut self,
         tasks: &Tasks<'_>,
-        earlier: &Earlier,
-        users: &[&Thread],
+        heap_copies: &HeapCopies,
+        user_threads: &[&Thread],
         budget: Duration,
     ) {
-        let Earlier::Twice(copies) = earlier else {
-            return self.note(
+        let HeapCopies::Taken { older, newer } = heap_copies else {
+            self.note(
                 "async tasks of cancelled requests may be missing: there was no room for a copy of \
                  the server's heap",
             );
+            return;
         };
-        let [older, newer] = copies.each_ref().map(|memory| Tasks {
-            memory,
-            types: tasks.types,
-            image: tasks.image.clone(),
-        });
-        let mut then = Self {
-            actors: self.actors[..users.len()].to_vec(),
+        let older_tasks = tasks.with_memory(older);
+        let newer_tasks = tasks.with_memory(newer);
+
+        // The threads were sampled only once, so the earlier state uses the current threads.
+        let mut past = Self {
+            actors: self.actors[..user_threads.len()].to_vec(),
             ..Self::default()
         };
-        for watched in then.read(&newer, users, budget) {
-            let before = older.read(watched.task);
-            then.actors.extend(watched.since(&before));
+        for watched in past.read_tasks(&newer_tasks, user_threads, budget) {
+            let older_sample = older_tasks.read(watched.task);
+            past.actors
+                .extend(watched.into_actors_compared_with(&older_sample));
         }
-        let new: Vec<_> = then
+
+        let new_notes: Vec<String> = past
             .notes
             .difference(&self.notes)
-            .map(|it| format!("in the copy of the heap, {it}"))
+            .map(|note| format!("in the copy of the heap, {note}"))
             .collect();
-        self.notes.extend(new);
-        self.earlier = Some(then.actors);
+        self.notes.extend(new_notes);
+        self.earlier = Some(past.actors);
     }
+}
+
+/// Returns whether the thread belongs to a tokio runtime, other than that of `peer`'s I/O thread.
+fn runs_nodes_runtime(thread: &Thread) -> bool {
+    thread.is_in(tokio::RUNTIME_MODULE) && !thread.is_in_own("util::io_thread")
 }

@@ -3,57 +3,76 @@
 //! Equal threads and tasks are folded. Each branch of a `select!` or a `join!` that runs user code
 //! counts as a task.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 
 use super::inspect::Inspection;
 use crate::traced::actor::Actor;
 use crate::view::StackGroup;
 
-/// Groups identical actors. `marks` returns the reasons why the actor with a given index is of
-/// interest. Groups with such reasons come first.
+/// Actors that have the same marks, and share one allocation of frames.
+struct IdenticalActors<'a> {
+    example: &'a Actor,
+    marks: &'a [&'static str],
+    count: usize,
+}
+
+/// Groups identical actors. `marks_of` returns the reasons why the actor with a given index is of
+/// interest. Groups with more such reasons come first, and threads come before tasks.
 pub(crate) fn stacks<'a>(
     node: &Inspection,
     actors: &[Actor],
-    marks: impl Fn(usize) -> &'a [&'static str],
+    marks_of: impl Fn(usize) -> &'a [&'static str],
 ) -> Vec<StackGroup> {
     // Identical tasks share one allocation of frames, so thousands of them can be grouped by
     // pointer, without comparing strings.
-    let mut alike = HashMap::new();
-    for (at, actor) in actors
-        .iter()
-        .enumerate()
-        .filter(|(_, actor)| !actor.frames.is_empty())
-    {
-        alike
-            .entry((actor.frames.as_ptr(), marks(at)))
-            .or_insert((actor, 0))
-            .1 += 1;
+    let mut by_pointer = HashMap::new();
+    for (index, actor) in actors.iter().enumerate() {
+        if actor.frames.is_empty() {
+            continue;
+        }
+        let marks = marks_of(index);
+        let identical =
+            by_pointer
+                .entry((actor.frames.as_ptr(), marks))
+                .or_insert(IdenticalActors {
+                    example: actor,
+                    marks,
+                    count: 0,
+                });
+        identical.count += 1;
     }
-    let mut groups = BTreeMap::new();
-    for ((_, marks), (actor, count)) in alike {
-        let stack = || StackGroup {
-            kind: actor.kind(),
-            count: 0,
-            evidence: marks.to_vec(),
-            frames: actor.frames.to_vec(),
-        };
-        let key = (
-            std::cmp::Reverse(marks.len()),
-            !actor.is_thread,
-            &actor.frames,
-            marks,
-        );
-        groups.entry(key).or_insert_with(stack).count += count;
+
+    // Merge the groups whose frames are equal but not shared, such as those of threads. The key
+    // also determines the order of the listing.
+    let mut by_frames = BTreeMap::new();
+    for identical in by_pointer.into_values() {
+        let IdenticalActors { example, marks, .. } = identical;
+        let is_task = !example.is_thread;
+        let group = by_frames
+            .entry((Reverse(marks.len()), is_task, &example.frames, marks))
+            .or_insert_with(|| StackGroup {
+                kind: example.kind(),
+                count: 0,
+                evidence: marks.to_vec(),
+                frames: example.frames.to_vec(),
+            });
+        group.count += identical.count;
     }
-    let others = ["thread", "task"]
-        .into_iter()
-        .zip(node.others)
-        .filter(|(_, count)| *count > 0);
-    let others = others.map(|(kind, count)| StackGroup {
-        kind,
-        count,
-        evidence: Vec::new(),
-        frames: Vec::new(),
-    });
-    groups.into_values().chain(others).collect()
+
+    let mut groups: Vec<StackGroup> = by_frames.into_values().collect();
+    for (kind, count) in [
+        ("thread", node.threads_without_user_code),
+        ("task", node.tasks_without_user_code),
+    ] {
+        if count > 0 {
+            groups.push(StackGroup {
+                kind,
+                count,
+                evidence: Vec::new(),
+                frames: Vec::new(),
+            });
+        }
+    }
+    groups
 }

@@ -1,6 +1,15 @@
 //! Finds the threads and tasks that have disappeared from a node, by comparing nodes that run the
 //! same executable.
 //!
+//! The *kind* of a thread or task is the function or future that it was spawned with. A kind is
+//! missing from a node if all other nodes have the same count of it, and this node has fewer:
+//!
+//! ```text
+//! kind         node a    node b    node c
+//! heartbeat    1         0         1         missing from b
+//! compact      2         0         1         not reported, because a and c disagree
+//! ```
+//!
 //! A task that only the leader had, or that has ended on all nodes, leaves no trace. A node is left
 //! out of the comparison if it is sampled while it starts a thread or polls its async `main`.
 
@@ -11,75 +20,102 @@ use peer_base::util::sort;
 
 use super::graph::NodeState;
 use crate::traced::actor::{Actor, Resource, Spawned};
+use crate::traced::sockets::Sockets;
+
+/// At least this many nodes are needed to tell which of them is unusual.
+const MIN_COMPARED_NODES: usize = 3;
 
 /// A node, and how many threads and tasks of each kind it has.
-type Sibling<'a> = (NodeState<'a>, &'a Spawned);
+type CountedNode<'a> = (NodeState<'a>, &'a Spawned);
 
 /// Returns what is missing in each of these groups of nodes, in an order that is the same in every
-/// run.
-pub(crate) fn of<'a>(groups: impl Iterator<Item = &'a [Sibling<'a>]>) -> Vec<MissingParties> {
-    let mut all: Vec<_> = groups.flat_map(among).collect();
-    sort::by_key(&mut all, |it| (it.node.clone(), it.example.clone()));
-    all
-}
-
-/// Returns the kinds of threads and tasks that are missing from a node. A kind is missing if all
-/// other nodes have the same count of it, and this node has fewer. At least three nodes are needed
-/// to tell which node is unusual.
-fn among(siblings: &[Sibling<'_>]) -> Vec<MissingParties> {
-    let mut all = Vec::new();
-    for (at, (node, own)) in siblings.iter().enumerate().filter(|_| siblings.len() > 2) {
-        let others: Vec<_> = siblings
-            .iter()
-            .enumerate()
-            .filter(|(other, _)| *other != at)
-            .map(|(_, it)| it)
-            .collect();
-        // Skip a node with a kind of thread or task that no other node has. Such a node has a
-        // different role: it may be the leader, for example.
-        if background(node)
-            .keys()
-            .any(|spawned| others.iter().all(|(_, all)| !all.contains_key(spawned)))
-        {
+/// run. The nodes of a group run the same executable.
+pub(crate) fn of<'a>(groups: impl Iterator<Item = &'a [CountedNode<'a>]>) -> Vec<MissingParties> {
+    let mut missing = Vec::new();
+    for group in groups {
+        if group.len() < MIN_COMPARED_NODES {
             continue;
         }
-        let (other, usual) = others[0];
-        for (spawned, actor) in background(other) {
-            let counts = [own, usual].map(|all| all.get(&spawned).copied().unwrap_or(0));
-            if counts[0] < counts[1]
-                && others
-                    .iter()
-                    .all(|(_, all)| all.get(&spawned) == Some(&counts[1]))
-            {
-                all.extend(actor.party(other.id, None).map(|example| MissingParties {
-                    node: node.id.clone(),
-                    counts,
-                    example,
-                }));
-            }
+        for index in 0..group.len() {
+            let mut others = group.to_vec();
+            let node = others.remove(index);
+            missing.extend(find_missing_kinds(&node, &others));
         }
     }
-    all
+
+    sort::by_key(&mut missing, |parties| {
+        (parties.node.clone(), parties.example.clone())
+    });
+    missing
+}
+
+/// Returns the kinds of threads and tasks that a node lacks in comparison with the `others`.
+fn find_missing_kinds(
+    (node, own_counts): &CountedNode<'_>,
+    others: &[CountedNode<'_>],
+) -> Vec<MissingParties> {
+    // Skip a node with a kind of thread or task that no other node has. Such a node has a different
+    // role: it may be the leader, for example.
+    let is_unique = |kind: &u64| others.iter().all(|(_, counts)| !counts.contains_key(kind));
+    if background_actors(node).keys().any(is_unique) {
+        return Vec::new();
+    }
+
+    // All other nodes must agree, so any one of them can provide the usual counts.
+    let (reference, usual_counts) = others[0];
+    let mut missing = Vec::new();
+    for (kind, actor) in background_actors(&reference) {
+        let own_count = own_counts.get(&kind).copied().unwrap_or(0);
+        let usual_count = usual_counts.get(&kind).copied().unwrap_or(0);
+        let others_agree = others
+            .iter()
+            .all(|(_, counts)| counts.get(&kind) == Some(&usual_count));
+
+        if own_count < usual_count
+            && others_agree
+            && let Some(example) = actor.party(reference.id, None)
+        {
+            missing.push(MissingParties {
+                node: node.id.clone(),
+                counts: [own_count, usual_count],
+                example,
+            });
+        }
+    }
+    missing
 }
 
 /// Returns one actor of each kind that the node has spawned. Actors that serve clients are
-/// excluded, because they come and go. So are actors whose socket was opened after the node's
-/// sockets were read.
-fn background<'a>(node: &NodeState<'a>) -> HashMap<u64, &'a Actor> {
-    let is_passing = |resource| match resource {
-        Resource::Socket(descriptor) => (node.sockets.open.get(&descriptor))
-            .is_none_or(|it| !it.is_listener && node.sockets.listener(it.endpoint.local).is_some()),
-        _ => false,
-    };
-    let mut kinds: HashMap<_, _> = node
+/// excluded, because they come and go.
+fn background_actors<'a>(node: &NodeState<'a>) -> HashMap<u64, &'a Actor> {
+    let mut actor_by_kind: HashMap<u64, &Actor> = node
         .actors
         .iter()
         .map(|actor| (actor.spawned, actor))
         .collect();
-    kinds.retain(|spawned, actor| {
-        *spawned != 0 && !actor.is_handler && !actor.resources().any(is_passing)
+
+    actor_by_kind.retain(|kind, actor| {
+        // The kind 0 stands for the threads of a runtime, and for remote functions.
+        let is_spawned_by_node = *kind != 0;
+        let serves_client = actor.is_handler
+            || actor
+                .resources()
+                .any(|resource| may_lead_to_client(node.sockets, resource));
+        is_spawned_by_node && !serves_client
     });
-    kinds
+    actor_by_kind
+}
+
+/// Returns whether a resource may be a connection that the node has accepted.
+fn may_lead_to_client(sockets: &Sockets, resource: Resource) -> bool {
+    let Resource::Socket(descriptor) = resource else {
+        return false;
+    };
+    match sockets.open.get(&descriptor) {
+        Some(socket) => !socket.is_listener && sockets.listener(socket.endpoint.local).is_some(),
+        // The socket was opened after the node's sockets were read.
+        None => true,
+    }
 }
 
 #[cfg(test)]
@@ -90,50 +126,43 @@ mod tests {
 
     use super::*;
     use crate::traced::actor::Holding;
-    use crate::traced::sockets::Sockets;
+
+    /// Returns a task of this kind, whose source line has the same number.
+    fn task(kind: u64) -> Actor {
+        let location = Location::parse(&format!("src/kv.rs:{kind}")).unwrap();
+        Actor {
+            spawned: kind,
+            frames: [StackFrame::with_location("kv::flush".into(), location, "")].into(),
+            ..Actor::default()
+        }
+    }
+
+    fn count_kinds(kinds: &[u64]) -> Spawned {
+        let mut counts = Spawned::new();
+        for kind in kinds {
+            *counts.entry(*kind).or_default() += 1;
+        }
+        counts
+    }
 
     /// Returns the counts of each missing kind of task, given the kinds that each node has spawned.
     fn missing(nodes: &[&[u64]]) -> Vec<[usize; 2]> {
-        let (id, sockets) = (NodeId::named("a"), Sockets::default());
-        let place = |kind: u64| Location::parse(&format!("src/kv.rs:{kind}")).unwrap();
-        let frames = |kind| {
-            [StackFrame::with_location(
-                "kv::flush".into(),
-                place(kind),
-                "",
-            )]
-            .into()
-        };
-        let node = |all: &&[u64]| {
-            let actors: Vec<_> = all
-                .iter()
-                .map(|it| Actor {
-                    spawned: *it,
-                    frames: frames(*it),
-                    ..Actor::default()
-                })
-                .collect();
-            let counts: Spawned = all
-                .iter()
-                .map(|it| (*it, all.iter().filter(|other| *other == it).count()))
-                .collect();
-            (actors, counts)
-        };
-        let nodes: Vec<_> = nodes.iter().map(node).collect();
-        let states: Vec<_> = nodes
+        let id = NodeId::named("a");
+        let sockets = Sockets::default();
+        let tasks: Vec<Vec<Actor>> = nodes
             .iter()
-            .map(|(actors, counts)| {
-                (
-                    NodeState {
-                        id: &id,
-                        actors,
-                        sockets: &sockets,
-                    },
-                    counts,
-                )
-            })
+            .map(|kinds| kinds.iter().copied().map(task).collect())
             .collect();
-        of([&states[..]].into_iter())
+        let counts: Vec<Spawned> = nodes.iter().map(|kinds| count_kinds(kinds)).collect();
+
+        let states = tasks.iter().map(|actors| NodeState {
+            id: &id,
+            actors,
+            sockets: &sockets,
+        });
+        let group: Vec<CountedNode<'_>> = states.zip(&counts).collect();
+
+        of([&group[..]].into_iter())
             .iter()
             .map(|missing| missing.counts)
             .collect()
@@ -158,7 +187,10 @@ mod tests {
             actors: &actors,
             sockets: &Sockets::default(),
         };
-        assert_eq!(background(&node).into_keys().collect::<Vec<_>>(), [7]);
+        assert_eq!(
+            background_actors(&node).into_keys().collect::<Vec<_>>(),
+            [7]
+        );
     }
 
     #[test]

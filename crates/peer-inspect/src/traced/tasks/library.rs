@@ -1,26 +1,27 @@
 //! What the types of tokio and other libraries mean for the task that contains them. Offsets come
 //! from the debug information, and the names inside tokio, hyper and h2 from
 //! [`peer_base::diag::libraries`].
+//!
+//! A waiter and a holder are matched by an address that both point to. For a tokio `Mutex`, that is
+//! the semaphore inside it: [`classify_awaited`] finds the route to it from the future that
+//! acquires the lock, and [`classify_owned`] from the guard.
 
-use addr2line::gimli;
-use peer_base::diag::libraries::{
-    EvidenceLoss, UnrecognisedItem, h2, hyper, matches_pattern, tokio,
-};
+use peer_base::diag::libraries::{EvidenceLoss, h2, hyper, matches_pattern, tokio};
+use peer_base::diag::own_code;
 
-use super::entries::Id;
-use super::types::{Type, Types};
+use super::types::{Part, PointerRoute, Type, Types};
 use crate::traced::actor::WaitKind;
 
-const SOCKETS: [&str; 4] = [
+const SOCKET_TYPES: [&str; 4] = [
     tokio::TCP_STREAM,
     tokio::TCP_LISTENER,
     "std::net::tcp::TcpStream",
     "std::net::tcp::TcpListener",
 ];
 
-/// `ASYNC_CALL` is the type that stores the future of a remote function. `START_CALL` is the
-/// function that spawns the task for that future.
+/// The type that stores the future of a remote function.
 const ASYNC_CALL: &str = "node::async_call::AsyncCall";
+/// The function that spawns the task for the future of a remote function.
 pub(super) const START_CALL: &str = "node::call::start::";
 
 /// The lock types whose waiting threads sleep on a per-thread futex instead of a futex in the lock.
@@ -34,385 +35,302 @@ pub(in crate::traced) const BOUNDED_CHANNELS: [&str; 4] = [
     "crossbeam_channel::flavors::zero::Channel",
 ];
 
-/// The offsets of the fields of a tokio task.
-#[derive(Clone, Copy)]
-pub(super) struct TaskLayout {
-    pub(super) alignment: u64,
-    pub(super) state: u64,
-    pub(super) vtable: u64,
-    /// The offset of the id of the runtime that owns the task. The id is zero in `spawn_blocking`
-    /// tasks, and in the stale copies of a task that `spawn` leaves on a stack.
-    pub(super) owner: u64,
-    /// The offset of `poll` in the vtable.
-    pub(super) poll: u64,
-    /// The offset and type of the enum that stores the future while the task is alive.
-    pub(super) stage: (u64, Id),
-}
-
-/// Why the tasks of a program cannot be read.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Unreadable {
-    NoTypes,
-    UnknownLayout,
-}
-
-impl TaskLayout {
-    /// Returns the layout of the tasks whose `poll` function is at the address `poll`.
-    pub(super) fn of(types: &mut Types, poll: u64) -> Result<Self, Unreadable> {
-        let function = types.entries.at_address(poll).ok_or(Unreadable::NoTypes)?;
-        let locals = types
-            .entries
-            .origin(function)
-            .below(3, &[gimli::DW_TAG_variable, gimli::DW_TAG_formal_parameter]);
-        let missing = if locals.is_empty() {
-            Unreadable::NoTypes
-        } else {
-            Unreadable::UnknownLayout
-        };
-        let of_local = |local| {
-            let of = types.get(types.entries.origin(local).reference(gimli::DW_AT_type)?);
-            let (_, cell) = types.behind(of, tokio::CELL)?;
-            let [state, vtable, owner, stage] = [
-                tokio::CELL_STATE,
-                tokio::CELL_VTABLE,
-                tokio::CELL_OWNER,
-                tokio::CELL_STAGE,
-            ]
-            .map(|it| types.field(cell, it));
-            let functions = types.get(vtable?.1.target?);
-            let (at, stage) = types.find(stage?, &|it| it.member(tokio::STAGE_FUTURE).is_some())?;
-            let (alignment, poll) = (
-                cell.1.alignment.max(8),
-                functions.member(tokio::VTABLE_POLL)?.offset,
-            );
-            Some(Self {
-                alignment,
-                state: state?.0,
-                vtable: vtable?.0,
-                owner: owner?.0,
-                poll,
-                stage: (at, stage.id),
-            })
-        };
-        locals.into_iter().find_map(of_local).ok_or(missing)
-    }
-}
-
-/// Describes how to get from a value to an address: read the pointer at the first offset, then add
-/// the second offset.
-#[derive(Clone, Copy)]
-pub(super) struct Route(pub(super) u64, pub(super) u64);
-
 /// What a value of a known library type, such as a lock guard, reveals about the task that contains
-/// it.
+/// it. All routes and offsets start from that value.
 #[derive(Clone, Copy)]
-pub(super) enum Meaning {
-    /// The task waits, perhaps for something that another task holds.
-    Wait(WaitKind, Option<Route>),
-    /// The task waits for a `JoinSet`. Applying each `Route` in turn gives the address of one task
-    /// in the set.
-    Children([Route; 3]),
-    /// The task holds a lock guard, a semaphore permit, or the sender for a reply.
-    Hold(Route),
-    /// The task holds a channel receiver. `capacity` locates the semaphore of a bounded channel.
-    /// The other fields locate the counts of sent messages, received messages and senders.
-    Receiver {
-        capacity: Option<Route>,
-        sent: Route,
-        received: Route,
-        senders: Route,
+pub(super) enum LibraryValue {
+    /// The task waits, perhaps for a resource that another task holds.
+    Wait {
+        kind: WaitKind,
+        resource: Option<PointerRoute>,
     },
-    /// A TCP connection or a listener: the offset of its descriptor, and whether the task waits for
-    /// it.
-    Socket { descriptor: u64, is_awaited: bool },
-    /// The task holds an HTTP/2 request. `multiplexer` locates the connection's shared state, and
-    /// `id` is the offset of the stream id.
-    Stream { multiplexer: Route, id: u64 },
+    /// The task waits for a `JoinSet`. Applying each route in turn gives the address of one task in
+    /// the set.
+    JoinSet([PointerRoute; 3]),
+    /// The task holds a lock guard, a semaphore permit, or the sender for a reply.
+    Held(PointerRoute),
+    /// The task holds the receiver of a tokio `mpsc` channel.
+    Receiver(ReceiverRoutes),
+    /// The task holds a TCP connection or a listener.
+    Socket {
+        descriptor_offset: u64,
+        is_awaited: bool,
+    },
+    /// The task holds an HTTP/2 request.
+    Stream {
+        /// Leads to the shared state of the request's connection.
+        multiplexer: PointerRoute,
+        id_offset: u64,
+    },
     /// The task holds the state shared by all streams of an HTTP/2 connection.
-    Multiplexer(Route),
+    Multiplexer(PointerRoute),
 }
 
-/// The layout of a tokio channel's message queue: a linked list of blocks, each with the slots for
-/// a range of positions.
+impl LibraryValue {
+    /// Returns a wait for a resource whose holder cannot be identified.
+    fn plain_wait(kind: WaitKind) -> Self {
+        Self::Wait {
+            kind,
+            resource: None,
+        }
+    }
+}
+
+/// The routes from a receiver to the state of its channel.
 #[derive(Clone, Copy)]
-pub(super) struct Queue {
-    /// `head` locates the pointer to the receiver's current block. `position` locates the position
-    /// of the next message. Both start from the receiver.
-    pub(super) head: Route,
-    pub(super) position: Route,
-    /// The offsets of a block's fields: its first position, the pointer to the next block, the
-    /// bitmap of filled slots, and the slots.
-    pub(super) start: u64,
-    pub(super) next: u64,
-    pub(super) filled: u64,
-    pub(super) slots: u64,
-    pub(super) slots_in_block: u64,
-    pub(super) message: &'static Type,
+pub(super) struct ReceiverRoutes {
+    /// The semaphore of a bounded channel, on which its senders wait for room.
+    pub(super) semaphore: Option<PointerRoute>,
+    pub(super) sent_count: PointerRoute,
+    pub(super) received_count: PointerRoute,
+    pub(super) sender_count: PointerRoute,
 }
 
-impl Queue {
-    /// Returns the queue layout, or `None` if the type is not a receiver or its messages are
-    /// zero-sized.
-    pub(super) fn of(types: &mut Types, receiver: &'static Type) -> Option<Self> {
-        let receiver = Some(receiver).filter(|it| it.path == tokio::RECEIVER)?;
-        let (head, position, block) =
-            known(types, (tokio::CHANNEL, EvidenceLoss::Waits), |types| {
-                let (pointer, channel) = types.behind(receiver, tokio::CHANNEL)?;
-                let [head, position] = [tokio::CHANNEL_HEAD, tokio::CHANNEL_RECEIVED]
-                    .map(|it| types.field(channel, it));
-                Some((
-                    Route(pointer, head?.0),
-                    Route(pointer, position?.0),
-                    head?.1,
-                ))
-            })?;
-        let [start, next, filled, slots] =
-            known(types, (tokio::BLOCK, EvidenceLoss::Waits), |types| {
-                let (_, block) = types.behind(block, tokio::BLOCK)?;
-                let [start, next, filled, slots] =
-                    tokio::BLOCK_FIELDS.map(|it| types.field(block, &[it]));
-                Some([start?, next?, filled?, slots?])
-            })?;
-        let parameters = types
-            .entries
-            .get(receiver.id)?
-            .below(1, &[gimli::DW_TAG_template_type_parameter]);
-        let message = types.get(parameters.first()?.reference(gimli::DW_AT_type)?);
-        Some(Self {
-            head,
-            position,
-            start: start.0,
-            next: next.0,
-            filled: filled.0,
-            slots: slots.0,
-            slots_in_block: slots
-                .1
-                .size
-                .checked_div(message.size)
-                .filter(|count| *count <= 64)?,
-            message,
-        })
+/// Returns what a task is waiting for when it awaits a value of this type.
+pub(super) fn classify_awaited(types: &mut Types, ty: &'static Type) -> Option<LibraryValue> {
+    let value = match ty.path.as_str() {
+        tokio::ACQUIRE => {
+            let semaphore = types.require(tokio::ACQUIRE, EvidenceLoss::Waits, |_| {
+                ty.member(tokio::ACQUIRE_SEMAPHORE)
+            });
+            LibraryValue::Wait {
+                kind: WaitKind::Permit,
+                resource: semaphore.map(|field| PointerRoute::direct(field.offset)),
+            }
+        }
+        tokio::ONESHOT_RECEIVER => LibraryValue::Wait {
+            kind: WaitKind::Reply,
+            resource: route_to_oneshot_state(types, ty),
+        },
+        tokio::POLL_EVENTED => LibraryValue::plain_wait(WaitKind::Io),
+        "futures_util::lock::mutex::MutexLockFuture" => LibraryValue::plain_wait(WaitKind::Lock),
+        tokio::RECEIVER | "tokio_util::sync::cancellation_token::WaitForCancellationFuture" => {
+            LibraryValue::plain_wait(WaitKind::Message)
+        }
+
+        // All remaining types belong to tokio, and this test is faster than their patterns.
+        path if !path.starts_with(tokio::PATH_PREFIX) => return None,
+        path if matches_pattern(tokio::JOIN_HANDLE, path) => LibraryValue::Wait {
+            kind: WaitKind::Join,
+            resource: require_route(types, ty, tokio::HEADER, &[]),
+        },
+        path if matches_pattern(tokio::JOIN_SET, path) => {
+            LibraryValue::JoinSet(routes_to_task_in_set(types, ty)?)
+        }
+        path if matches_pattern(tokio::NOTIFIED_FUTURE, path) => {
+            LibraryValue::plain_wait(WaitKind::Event)
+        }
+        path if matches_pattern(tokio::SLEEP, path) => LibraryValue::plain_wait(WaitKind::Timer),
+        path if matches_pattern(tokio::TCP_STREAM, path) => LibraryValue::Socket {
+            descriptor_offset: descriptor_offset(types, ty)?,
+            is_awaited: true,
+        },
+        // The wait of an idle server is known from the function alone. For any other wait, the plan
+        // looks into the function's future, to find the awaited resource.
+        path if ty.is_async() => {
+            let kind = wait_kind_of_function(path).filter(|kind| kind.is_idle())?;
+            LibraryValue::plain_wait(kind)
+        }
+        _ => return None,
+    };
+    Some(value)
+}
+
+/// Returns the kind of wait that the tokio async function at `path` performs.
+pub(super) fn wait_kind_of_function(path: &str) -> Option<WaitKind> {
+    if !path.starts_with(tokio::PATH_PREFIX) {
+        None
+    } else if matches_any(&tokio::LOCK_FUNCTIONS, path) {
+        Some(WaitKind::Lock)
+    } else if matches_any(&tokio::SEMAPHORE_FUNCTIONS, path) {
+        Some(WaitKind::Permit)
+    } else if matches_any(&tokio::BARRIER_FUNCTIONS, path) {
+        Some(WaitKind::Event)
+    } else if is_send_function(path) {
+        Some(WaitKind::FullChannel)
+    } else if matches_any(&tokio::RECEIVE_FUNCTIONS, path) {
+        Some(WaitKind::Message)
+    } else if matches_any(&tokio::NETWORK_FUNCTIONS, path) {
+        Some(WaitKind::Io)
+    } else if matches_any(&tokio::INTERVAL_FUNCTIONS, path) {
+        Some(WaitKind::Timer)
+    } else {
+        None
     }
 }
 
-/// Reads a layout that every known version of a library has. If `read` fails, records that the type
-/// `path` has changed.
-fn known<T>(
-    types: &mut Types,
-    (path, loss): (&'static str, EvidenceLoss),
-    read: impl FnOnce(&mut Types) -> Option<T>,
-) -> Option<T> {
-    let layout = read(types);
-    if layout.is_none() {
-        types.unrecognised.insert(UnrecognisedItem { loss, path });
-    }
-    layout
+fn is_send_function(path: &str) -> bool {
+    path.starts_with(tokio::MPSC_MODULE)
+        && tokio::MPSC_SEND_FUNCTIONS
+            .iter()
+            .any(|name| path.contains(name))
 }
 
-/// Returns the route from `of` to the value of tokio's type `path` that it always points to.
-fn known_route(
+/// Returns which resource a task holds when it owns a value of this type.
+pub(super) fn classify_owned(types: &mut Types, ty: &'static Type) -> Option<LibraryValue> {
+    let is_guard = ty.path.ends_with("Guard") || ty.path.ends_with("SemaphorePermit");
+
+    let value = match ty.path.as_str() {
+        path if is_guard && matches_any(&tokio::GUARDS, path) => {
+            LibraryValue::Held(require_route(types, ty, tokio::SEMAPHORE, &[])?)
+        }
+        path if is_guard && path.starts_with("std::sync::") => {
+            LibraryValue::Held(route_to_std_lock(types, ty)?)
+        }
+        path if is_guard && path.starts_with("lock_api::") => {
+            LibraryValue::Held(route_to_any(types, ty, &PARKING_LOCKS)?)
+        }
+        // A sender that waits for room depends on the holder of the receiver.
+        "std::sync::mpmc::counter::Receiver" | "crossbeam_channel::counter::Receiver" => {
+            LibraryValue::Held(route_to_any(types, ty, &BOUNDED_CHANNELS)?)
+        }
+        h2::STREAM => {
+            let id = types.require(h2::STREAM, EvidenceLoss::Requests, |types| {
+                types.find_field(Part::whole(ty), h2::STREAM_ID)
+            })?;
+            LibraryValue::Stream {
+                multiplexer: route_to_multiplexer(types, ty)?,
+                id_offset: id.offset,
+            }
+        }
+        h2::STREAMS => LibraryValue::Multiplexer(route_to_multiplexer(types, ty)?),
+        tokio::ONESHOT_SENDER => LibraryValue::Held(route_to_oneshot_state(types, ty)?),
+        tokio::RECEIVER => LibraryValue::Receiver(ReceiverRoutes {
+            sent_count: require_route(types, ty, tokio::CHANNEL, tokio::CHANNEL_SENT)?,
+            received_count: require_route(types, ty, tokio::CHANNEL, tokio::CHANNEL_RECEIVED)?,
+            sender_count: require_route(types, ty, tokio::CHANNEL, tokio::CHANNEL_SENDERS)?,
+            semaphore: find_route(types, ty, tokio::SEMAPHORE, &[]),
+        }),
+        path if is_socket(path) => LibraryValue::Socket {
+            descriptor_offset: descriptor_offset(types, ty)?,
+            is_awaited: false,
+        },
+        _ => return None,
+    };
+    Some(value)
+}
+
+/// Returns the route from a value of the type `from` to a value of the type `path` that it points
+/// to, and on through these `fields` of that value.
+fn find_route(
     types: &mut Types,
-    of: &'static Type,
+    from: &'static Type,
+    path: &str,
+    fields: &[&str],
+) -> Option<PointerRoute> {
+    let pointee = types.find_pointee(from, path)?;
+    let field = types.find_field(pointee.part, fields)?;
+
+    // If the field is an `Option` of a value that contains pointers, one of these pointers also
+    // serves as the discriminant, and is null for `None`. Use the offset of that pointer.
+    let discriminant = field.ty.discriminant;
+    let offset_in_field = discriminant.map_or(0, |discriminant| discriminant.offset);
+    Some(pointee.route_to(field.offset + offset_in_field))
+}
+
+/// Like [`find_route`], for a route that every known version of tokio has.
+fn require_route(
+    types: &mut Types,
+    from: &'static Type,
     path: &'static str,
     fields: &[&str],
-) -> Option<Route> {
-    known(types, (path, EvidenceLoss::Waits), |types| {
-        route(types, of, path, fields)
+) -> Option<PointerRoute> {
+    types.require(path, EvidenceLoss::Waits, |types| {
+        find_route(types, from, path, fields)
     })
+}
+
+/// Returns the route to the first of these types that `from` points to.
+fn route_to_any(types: &mut Types, from: &'static Type, paths: &[&str]) -> Option<PointerRoute> {
+    paths
+        .iter()
+        .find_map(|path| find_route(types, from, path, &[]))
+}
+
+fn route_to_std_lock(types: &mut Types, guard: &'static Type) -> Option<PointerRoute> {
+    // Prefer the `inner_lock` field: a read guard's first pointer leads to the protected data,
+    // which may contain another lock.
+    match guard.member("inner_lock") {
+        Some(lock) => Some(PointerRoute::direct(lock.offset)),
+        None => find_route(types, guard, "std::sys::", &[]),
+    }
 }
 
 /// Returns the route from either end of a `oneshot` channel to the state that both share.
-fn oneshot(types: &mut Types, of: &'static Type) -> Option<Route> {
-    known(types, (of.path.as_str(), EvidenceLoss::Waits), |types| {
-        route(types, of, tokio::ONESHOT_SHARED, &[])
+fn route_to_oneshot_state(types: &mut Types, end: &'static Type) -> Option<PointerRoute> {
+    types.require(&end.path, EvidenceLoss::Waits, |types| {
+        find_route(types, end, tokio::ONESHOT_SHARED, &[])
     })
 }
 
-pub(super) fn is_any(patterns: &[&str], path: &str) -> bool {
+fn route_to_multiplexer(types: &mut Types, from: &'static Type) -> Option<PointerRoute> {
+    types.require(h2::MULTIPLEXER, EvidenceLoss::Requests, |types| {
+        find_route(types, from, h2::MULTIPLEXER, &[])
+    })
+}
+
+/// Returns the routes from a `JoinSet` to the head of its list of entries, from there to the
+/// `JoinHandle` in the first entry, and from that handle to its task.
+fn routes_to_task_in_set(types: &mut Types, set: &'static Type) -> Option<[PointerRoute; 3]> {
+    let (lists, head) = types.require(tokio::SET_LISTS, EvidenceLoss::Waits, |types| {
+        let lists = types.find_pointee(set, tokio::SET_LISTS)?;
+        let head = types.find_field(lists.part, tokio::SET_LISTS_HEAD)?;
+        Some((lists, head))
+    })?;
+    let handle = types.require(tokio::SET_ENTRY, EvidenceLoss::Waits, |types| {
+        let entry = types.find_pointee(head.ty, tokio::SET_ENTRY)?;
+        types.find_field(entry.part, tokio::SET_ENTRY_HANDLE)
+    })?;
+
+    let set_to_head = lists.route_to(head.offset);
+    let head_to_handle = PointerRoute {
+        pointer_offset: 0,
+        target_offset: handle.offset,
+    };
+    let handle_to_task = require_route(types, handle.ty, tokio::HEADER, &[])?;
+    Some([set_to_head, head_to_handle, handle_to_task])
+}
+
+fn descriptor_offset(types: &mut Types, socket: &'static Type) -> Option<u64> {
+    let descriptor = types.find_part(Part::whole(socket), &|ty| ty.name == "OwnedFd")?;
+    Some(descriptor.offset)
+}
+
+pub(super) fn matches_any(patterns: &[&str], path: &str) -> bool {
     patterns
         .iter()
         .any(|pattern| matches_pattern(pattern, path))
 }
 
-fn route(types: &mut Types, of: &'static Type, path: &str, fields: &[&str]) -> Option<Route> {
-    let (pointer, part) = types.behind(of, path)?;
-    let (offset, field) = types.field(part, fields)?;
-    // If the field is an `Option` of a value that contains pointers, one of these pointers also
-    // serves as the discriminant, and is null for `None`. Use the offset of that pointer.
-    Some(Route(pointer, offset + field.tag.map_or(0, |(tag, _)| tag)))
-}
-
-/// Returns what a task is waiting for when it awaits a value of this type.
-pub(super) fn awaited(types: &mut Types, of: &'static Type) -> Option<Meaning> {
-    let (kind, resource) = match of.path.as_str() {
-        tokio::ACQUIRE => {
-            let semaphore = known(types, (tokio::ACQUIRE, EvidenceLoss::Waits), |_| {
-                of.member(tokio::ACQUIRE_SEMAPHORE)
-            });
-            (WaitKind::Permit, semaphore.map(|it| Route(it.offset, 0)))
-        }
-        tokio::ONESHOT_RECEIVER => (WaitKind::Reply, oneshot(types, of)),
-        tokio::POLL_EVENTED => (WaitKind::Io, None),
-        "futures_util::lock::mutex::MutexLockFuture" => (WaitKind::Lock, None),
-        tokio::RECEIVER | "tokio_util::sync::cancellation_token::WaitForCancellationFuture" => {
-            (WaitKind::Message, None)
-        }
-        path if !path.starts_with(tokio::PATH_PREFIX) => return None,
-        path if matches_pattern(tokio::JOIN_HANDLE, path) => {
-            (WaitKind::Join, known_route(types, of, tokio::HEADER, &[]))
-        }
-        path if matches_pattern(tokio::JOIN_SET, path) => return children(types, of),
-        path if matches_pattern(tokio::NOTIFIED_FUTURE, path) => (WaitKind::Event, None),
-        path if matches_pattern(tokio::SLEEP, path) => (WaitKind::Timer, None),
-        path if matches_pattern(tokio::TCP_STREAM, path) => {
-            return Some(Meaning::Socket {
-                descriptor: descriptor(types, of)?,
-                is_awaited: true,
-            });
-        }
-        path if of.is_async() => (of_function(path).filter(|kind| kind.is_idle())?, None),
-        _ => return None,
-    };
-    Some(Meaning::Wait(kind, resource))
-}
-
-fn children(types: &mut Types, set: &'static Type) -> Option<Meaning> {
-    let (first, head) = known(types, (tokio::SET_LISTS, EvidenceLoss::Waits), |types| {
-        let (pointer, lists) = types.behind(set, tokio::SET_LISTS)?;
-        types
-            .field(lists, tokio::SET_LISTS_HEAD)
-            .map(|(at, head)| (Route(pointer, at), head))
-    })?;
-    let (value, handle) = known(types, (tokio::SET_ENTRY, EvidenceLoss::Waits), |types| {
-        let (_, entry) = types.behind(head, tokio::SET_ENTRY)?;
-        types.field(entry, tokio::SET_ENTRY_HANDLE)
-    })?;
-    Some(Meaning::Children([
-        first,
-        Route(0, value),
-        known_route(types, handle, tokio::HEADER, &[])?,
-    ]))
-}
-
-/// Returns the kind of wait that the tokio async function at `path` performs.
-pub(super) fn of_function(path: &str) -> Option<WaitKind> {
-    let is_sending = || {
-        path.starts_with(tokio::MPSC_MODULE)
-            && tokio::MPSC_SEND_FUNCTIONS
-                .iter()
-                .any(|name| path.contains(name))
-    };
-    match path {
-        _ if !path.starts_with(tokio::PATH_PREFIX) => None,
-        _ if is_any(&tokio::LOCK_FUNCTIONS, path) => Some(WaitKind::Lock),
-        _ if is_any(&tokio::SEMAPHORE_FUNCTIONS, path) => Some(WaitKind::Permit),
-        _ if is_any(&tokio::BARRIER_FUNCTIONS, path) => Some(WaitKind::Event),
-        _ if is_sending() => Some(WaitKind::FullChannel),
-        _ if is_any(&tokio::RECEIVE_FUNCTIONS, path) => Some(WaitKind::Message),
-        _ if is_any(&tokio::NETWORK_FUNCTIONS, path) => Some(WaitKind::Io),
-        _ if is_any(&tokio::INTERVAL_FUNCTIONS, path) => Some(WaitKind::Timer),
-        _ => None,
-    }
-}
-
-/// Returns which resource a task holds when it owns a value of this type.
-pub(super) fn owned(types: &mut Types, of: &'static Type) -> Option<Meaning> {
-    let is_guard = of.path.ends_with("Guard") || of.path.ends_with("SemaphorePermit");
-    let held = match of.path.as_str() {
-        path if is_guard && is_any(&tokio::GUARDS, path) => {
-            known_route(types, of, tokio::SEMAPHORE, &[])
-        }
-        path if is_guard && path.starts_with("std::sync::") => {
-            // Prefer the `inner_lock` field: a read guard's first pointer leads to the protected
-            // data, which may contain another lock.
-            let lock = of.member("inner_lock").map(|lock| Route(lock.offset, 0));
-            lock.or_else(|| route(types, of, "std::sys::", &[]))
-        }
-        path if is_guard && path.starts_with("lock_api::") => PARKING_LOCKS
-            .iter()
-            .find_map(|lock| route(types, of, lock, &[])),
-        "std::sync::mpmc::counter::Receiver" | "crossbeam_channel::counter::Receiver" => {
-            BOUNDED_CHANNELS
-                .iter()
-                .find_map(|channel| route(types, of, channel, &[]))
-        }
-        h2::STREAM => {
-            let (id, _) = known(types, (h2::STREAM, EvidenceLoss::Requests), |types| {
-                types.field((0, of), h2::STREAM_ID)
-            })?;
-            return Some(Meaning::Stream {
-                multiplexer: multiplexer(types, of)?,
-                id,
-            });
-        }
-        h2::STREAMS => return multiplexer(types, of).map(Meaning::Multiplexer),
-        tokio::ONESHOT_SENDER => oneshot(types, of),
-        tokio::RECEIVER => {
-            let [sent, received, senders] = [
-                tokio::CHANNEL_SENT,
-                tokio::CHANNEL_RECEIVED,
-                tokio::CHANNEL_SENDERS,
-            ]
-            .map(|fields| known_route(types, of, tokio::CHANNEL, fields));
-            let capacity = route(types, of, tokio::SEMAPHORE, &[]);
-            return Some(Meaning::Receiver {
-                capacity,
-                sent: sent?,
-                received: received?,
-                senders: senders?,
-            });
-        }
-        path if is_socket(path) => {
-            return Some(Meaning::Socket {
-                descriptor: descriptor(types, of)?,
-                is_awaited: false,
-            });
-        }
-        _ => None,
-    };
-    held.map(Meaning::Hold)
-}
-
-fn multiplexer(types: &mut Types, of: &'static Type) -> Option<Route> {
-    known(types, (h2::MULTIPLEXER, EvidenceLoss::Requests), |types| {
-        route(types, of, h2::MULTIPLEXER, &[])
-    })
-}
-
 fn is_socket(path: &str) -> bool {
     // Most types fail the first test, which is much faster than the patterns.
-    path.contains("::Tcp") && is_any(&SOCKETS, path)
-}
-
-fn descriptor(types: &mut Types, socket: &'static Type) -> Option<u64> {
-    types
-        .find((0, socket), &|it| it.name == "OwnedFd")
-        .map(|(offset, _)| offset)
+    path.contains("::Tcp") && matches_any(&SOCKET_TYPES, path)
 }
 
 /// Returns whether the methods of this type normally only borrow the value. For other types, a
 /// method may take `self` and release the resources that the value holds.
-pub(super) fn survives_calls(of: &Type) -> bool {
-    let libraries = [
+pub(super) fn survives_calls(ty: &Type) -> bool {
+    const LIBRARIES: [&str; 5] = [
         "std::sync::",
         tokio::SYNC_MODULE,
         "lock_api::",
         "crossbeam_channel::",
         "dashmap::",
     ];
-    of.target.is_some() || libraries.iter().any(|library| of.path.starts_with(library))
+    let is_pointer = ty.pointee.is_some();
+    is_pointer || LIBRARIES.iter().any(|library| ty.path.starts_with(library))
 }
 
-/// Returns whether this type is a "carrier": a hyper or h2 type that transports requests over a
-/// connection. A carrier contains a socket or an HTTP/2 stream. It also contains either a request
+/// Returns whether this type is a *transport*: a future of hyper or h2 that carries requests over a
+/// connection. A transport contains a socket or an HTTP/2 stream. It also contains either a request
 /// handler or the sender for a reply.
-pub(super) fn is_carrier(of: &Type) -> bool {
-    hyper::TRANSPORT_FUTURES.contains(&of.path.as_str()) || of.path == h2::CONNECTION_FUTURE
+pub(super) fn is_transport(ty: &Type) -> bool {
+    hyper::TRANSPORT_FUTURES.contains(&ty.path.as_str()) || ty.path == h2::CONNECTION_FUTURE
 }
 
 /// Returns whether a trait object with this trait name may contain a future or a socket.
-pub(super) fn is_polled(name: &str) -> bool {
-    [
+pub(super) fn is_polled_trait(name: &str) -> bool {
+    const SUFFIXES: [&str; 7] = [
         "::Future",
         "::Stream",
         "::Body",
@@ -420,48 +338,46 @@ pub(super) fn is_polled(name: &str) -> bool {
         "::AsyncConnWithInfo",
         "::AsyncRead",
         "::AsyncWrite",
-    ]
-    .iter()
-    .any(|end| name.ends_with(end))
+    ];
+    SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
 }
 
 /// Returns whether the futures inside a value of this type are request handlers.
-pub(super) fn has_handlers(of: &Type) -> bool {
-    hyper::HANDLER_CONTAINERS.contains(&of.path.as_str())
+pub(super) fn contains_handlers(ty: &Type) -> bool {
+    hyper::HANDLER_CONTAINERS.contains(&ty.path.as_str())
 }
 
-/// Returns whether the target of this pointer belongs to the task that holds the pointer. Only such
-/// pointers are followed.
-pub(super) fn is_followed(pointer: &Type) -> bool {
-    let unique = [
+/// Returns whether this type is a pointer whose target belongs to the task that holds the pointer.
+/// Only such pointers are followed.
+pub(super) fn is_owning_pointer(ty: &Type) -> bool {
+    const UNIQUE_POINTERS: [&str; 3] = [
         "alloc::boxed::Box<",
         "&mut ",
         "*mut futures_util::stream::futures_unordered::task::Task<",
     ];
-    // Follow shared pointers to sockets too, because the read and write halves of a connection
-    // share the socket.
-    let shared = pointer
+    if UNIQUE_POINTERS.iter().any(|name| ty.name.starts_with(name)) {
+        return true;
+    }
+
+    // A shared reference or an `Arc` is followed only to a socket, which the read and write halves
+    // of a connection share, and to the future of a remote function.
+    let pointee_name = ty
         .name
         .trim_start_matches('&')
         .trim_start_matches("*const alloc::sync::ArcInner<");
-    let path = shared.split(['<', '>']).next().unwrap_or_default();
-    unique.iter().any(|start| pointer.name.starts_with(start))
-        || is_socket(path)
-        || peer_base::diag::own_code::starts_with(
-            shared.trim_start_matches("alloc::sync::Arc<"),
-            ASYNC_CALL,
-        )
-        || path == tokio::SPLIT_SHARED
+    let pointee_path = pointee_name.split(['<', '>']).next().unwrap_or_default();
+    let name_in_arc = pointee_name.trim_start_matches("alloc::sync::Arc<");
+
+    is_socket(pointee_path)
+        || own_code::starts_with(name_in_arc, ASYNC_CALL)
+        || pointee_path == tokio::SPLIT_SHARED
 }
 
-/// Returns whether a field is irrelevant to what its future waits for.
-pub(super) fn is_skipped(of: &Type, field: &str) -> bool {
-    matches!(
-        (of.path.as_str(), field),
-        (tokio::STAGE, tokio::STAGE_OUTPUT)
-            | (
-                "futures_util::stream::futures_unordered::task::Task",
-                "next_ready_to_run"
-            )
-    )
+/// Returns whether a field or a variant is irrelevant to what its future waits for.
+pub(super) fn is_irrelevant_member(owner: &Type, member: &str) -> bool {
+    match owner.path.as_str() {
+        tokio::STAGE => member == tokio::STAGE_OUTPUT,
+        "futures_util::stream::futures_unordered::task::Task" => member == "next_ready_to_run",
+        _ => false,
+    }
 }

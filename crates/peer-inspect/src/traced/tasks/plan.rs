@@ -1,6 +1,30 @@
-//! Compiles a type's debug information into a `Plan`: the few offsets that must be read from a
+//! Compiles a type's debug information into a [`Plan`]: the few offsets that must be read from a
 //! value to find its waits and resources. A plan is computed once, and reused for all tasks of that
 //! type.
+//!
+//! ```text
+//! 10  async fn put(store: Store, key: String) {
+//! 11      let table = store.table.lock().await;
+//! 12      sleep(DELAY).await;
+//! 13  }
+//! ```
+//!
+//! The future of this function is an enum. It gets one plan that selects the variant, and one plan
+//! for each `await` (the offsets are only examples):
+//!
+//! ```text
+//! plan for        offset    step
+//! the future      0         Enum: 3 selects the plan for line 11, and 4 the one for line 12
+//! line 11         0         UserFunction: `put` at line 11, which awaits `Mutex::lock`
+//!                 48        Enum: selects a plan for the state of the future of `lock`
+//! line 12         0         UserFunction: `put` at line 12, which awaits `Sleep`
+//!                 40        Library: `table` is a guard, so the task holds the lock
+//!                 48        Library: the task waits for a timer
+//! ```
+//!
+//! The fields of structs are flattened into the plan, and a value such as `key` yields no step at
+//! all. Only enums, pointers and the like refer to further plans. The steps of those are compiled
+//! when a task first reaches them, so recursive types need no special care.
 
 use std::collections::HashMap;
 use std::sync::OnceLock;
@@ -9,76 +33,120 @@ use addr2line::gimli;
 use peer_base::diag::own_code;
 use peer_base::diag::stack_frame::StackFrame;
 
-use super::awaits::{self, Code, FIRST_AWAIT};
-use super::entries::Id;
-use super::library::{self, Meaning, Queue};
+use super::awaits::{self, FIRST_AWAIT_STATE, FunctionSource, UNSTARTED_STATE};
+use super::entries::EntryId;
+use super::library::{self, LibraryValue};
+use super::queue::QueueLayout;
 use super::recognition;
-use super::types::{Type, Types};
+use super::types::{Discriminant, Member, Part, Type, Types};
 use crate::traced::actor::WaitKind;
 
 /// The maximum nesting depth of structs that is examined.
-const DEPTH: u32 = 64;
+const MAX_STRUCT_DEPTH: u32 = 64;
+
+/// The compiler's name for the variable in which an async function keeps the future that it awaits.
+const AWAITEE: &str = "__awaitee";
 
 /// The relation between a task and a value inside it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Role {
+    /// The task awaits the value, or a future that contains it.
     Awaited,
+    /// The task only keeps the value in a variable.
     Owned,
     /// Like `Owned`, but the value may since have been moved elsewhere.
-    Moved,
-    /// The value is a library future that transports requests over a connection (a "carrier"). Its
-    /// fields count as awaited.
-    Carried,
-    /// The future of an async function, suspended in the state with this index.
+    MaybeMoved,
+    /// The value is a library future that carries requests over a connection. Its fields count as
+    /// awaited.
+    Transport,
+    /// The value is the future of an async function, suspended in the state with this index.
     Suspended(usize),
 }
 
-/// The steps for reading a value of one type. They are computed when the first such value is read.
+/// The steps for reading a value of one type. They are compiled when the first such value is read.
 pub(super) struct Plan {
-    of: Id,
+    type_id: EntryId,
     role: Role,
-    steps: OnceLock<Vec<(u64, Step)>>,
+    steps: OnceLock<Vec<Step>>,
 }
 
-pub(super) enum Step {
-    /// A value of a known library type, with the type's name.
-    Known(Meaning, &'static str),
-    /// An enum: the offset and size of its discriminant, and the plan for the variant that each
-    /// discriminant value selects.
-    Enum((u64, u64), Vec<(Option<u64>, Option<&'static Plan>)>),
+/// What to do with the part of a value that lies at `offset`.
+pub(super) struct Step {
+    pub(super) offset: u64,
+    pub(super) action: Action,
+}
+
+/// The offsets in an action count from the offset of its step.
+pub(super) enum Action {
+    /// Record the wait or the holding of a known library type.
+    Library {
+        value: LibraryValue,
+        type_name: &'static str,
+    },
+    /// Continue with the plan of the variant that the discriminant selects.
+    Enum {
+        discriminant: Discriminant,
+        variants: Vec<VariantPlan>,
+    },
+    /// Follow a pointer, and read its target with this plan.
     Pointer(&'static Plan),
-    /// The offsets of the two parts of a pointer to a trait object.
-    Object {
-        pointer: u64,
-        vtable: u64,
+    /// Follow a pointer to a trait object, whose vtable determines the plan.
+    TraitObject {
+        pointer_offset: u64,
+        vtable_offset: u64,
     },
-    Slice {
-        pointer: u64,
-        length: u64,
-        stride: u64,
-        element: &'static Plan,
+    /// Read the elements of a slice.
+    Slice(SlicePlan),
+    /// The remaining steps of the plan are inside this user function.
+    UserFunction {
+        frame: StackFrame,
+        /// The name of the future or the macro that the function awaits.
+        callee: &'static str,
     },
-    /// The remaining steps of the plan are inside this user function. The string names the future
-    /// that the function awaits.
-    Function(StackFrame, &'static str),
-    /// The remaining steps of the plan are inside the named tokio function, which performs this
-    /// kind of wait.
-    Purpose(WaitKind, &'static str),
+    /// The remaining steps of the plan are inside this function of tokio.
+    WaitingFunction(WaitingFunction),
     /// The remaining steps of the plan are inside a request handler.
     Handler,
-    /// A library value that carries requests over a connection.
-    Carrier(&'static Plan),
-    /// The receiver of a channel: the layout of its queue, and the plan for reading one message.
-    Messages(Queue, &'static Plan),
-    /// A variable that the source code seems to have dropped or moved.
+    /// Read a library future that carries requests over a connection.
+    Transport(&'static Plan),
+    /// Read the messages that are queued for the receiver of a channel.
+    Messages {
+        queue: QueueLayout,
+        message: &'static Plan,
+    },
+    /// Read a variable that the source code seems to have dropped or moved.
     Doubtful(&'static Plan),
 }
 
+pub(super) struct VariantPlan {
+    /// The value of the discriminant. The variant without one matches all remaining values.
+    pub(super) discriminant_value: Option<u64>,
+    /// This is `None` if the variant contains nothing of interest.
+    pub(super) plan: Option<&'static Plan>,
+}
+
+pub(super) struct SlicePlan {
+    pub(super) pointer_offset: u64,
+    pub(super) length_offset: u64,
+    pub(super) element_size: u64,
+    pub(super) element: &'static Plan,
+}
+
+/// A function of tokio that gives the waits inside it their meaning. For example, `Mutex::lock` and
+/// `Sender::send` both wait for a semaphore, but a report must tell them apart.
+#[derive(Clone, Copy)]
+pub(super) struct WaitingFunction {
+    pub(super) kind: WaitKind,
+    pub(super) name: &'static str,
+}
+
+/// The plans for the types of one executable. They stay in memory until this process exits.
 pub(super) struct Plans {
     pub(super) types: Types,
+    /// The directory in which the executable was compiled.
     root: &'static str,
-    known: HashMap<(Id, Role), &'static Plan>,
-    objects: HashMap<u64, Option<&'static Plan>>,
+    by_type: HashMap<(EntryId, Role), &'static Plan>,
+    by_vtable: HashMap<u64, Option<&'static Plan>>,
 }
 
 impl Plans {
@@ -86,213 +154,324 @@ impl Plans {
         Self {
             types,
             root,
-            known: HashMap::new(),
-            objects: HashMap::new(),
+            by_type: HashMap::new(),
+            by_vtable: HashMap::new(),
         }
     }
 
-    pub(super) fn of(&mut self, of: Id, role: Role) -> &'static Plan {
-        self.known.entry((of, role)).or_insert_with(|| {
+    /// Returns the plan for a type in a role, without compiling its steps yet.
+    pub(super) fn get(&mut self, type_id: EntryId, role: Role) -> &'static Plan {
+        self.by_type.entry((type_id, role)).or_insert_with(|| {
             Box::leak(Box::new(Plan {
-                of,
+                type_id,
                 role,
                 steps: OnceLock::new(),
             }))
         })
     }
 
-    /// Returns whether the task type that this plan reads is the type that runs remote functions.
-    pub(super) fn is_call(&mut self, task: &Plan) -> bool {
-        own_code::mentions(self.types.get(task.of).name, library::START_CALL)
+    /// Returns whether this plan reads the type of task that runs remote functions.
+    pub(super) fn runs_remote_function(&mut self, task: &Plan) -> bool {
+        own_code::mentions(self.types.get(task.type_id).name, library::START_CALL)
     }
 
-    /// Returns whether the task type that this plan reads is the type that runs closures.
-    pub(super) fn is_closure(&mut self, task: &Plan) -> bool {
-        own_code::mentions(self.types.get(task.of).name, own_code::CLOSURE_MODULE)
+    /// Returns whether this plan reads the type of task that runs the origin's closures.
+    pub(super) fn runs_closure(&mut self, task: &Plan) -> bool {
+        own_code::mentions(self.types.get(task.type_id).name, own_code::CLOSURE_MODULE)
     }
 
     /// Returns the plan for reading the concrete type behind a trait object. `vtable` is the
     /// address of its vtable in the executable file.
-    pub(super) fn of_object(&mut self, vtable: u64) -> Option<&'static Plan> {
-        if let Some(known) = self.objects.get(&vtable) {
-            return *known;
+    pub(super) fn for_trait_object(&mut self, vtable: u64) -> Option<&'static Plan> {
+        if let Some(cached) = self.by_vtable.get(&vtable) {
+            return *cached;
         }
-        let entries = &mut self.types.entries;
-        let table = entries
-            .at_address(vtable)
-            .and_then(|it| entries.get(it.reference(gimli::DW_AT_type)?));
-        let plan = table
-            .and_then(|it| it.reference(gimli::DW_AT_containing_type))
-            .map(|of| self.of(of, Role::Awaited));
-        self.objects.insert(vtable, plan);
+
+        let concrete_type = self.concrete_type_of_vtable(vtable);
+        let plan = concrete_type.map(|type_id| self.get(type_id, Role::Awaited));
+        self.by_vtable.insert(vtable, plan);
         plan
     }
 
-    pub(super) fn steps(&mut self, plan: &'static Plan) -> &'static [(u64, Step)] {
-        plan.steps.get_or_init(|| {
-            let (mut steps, of) = (Vec::new(), self.types.get(plan.of));
-            match plan.role {
-                Role::Suspended(state) => self.add_state(of, state, &mut steps),
-                Role::Carried => self.add_fields((0, of), Role::Awaited, DEPTH, &mut steps),
-                role => self.add((0, of), role, DEPTH, &mut steps),
-            }
-            steps
-        })
+    fn concrete_type_of_vtable(&mut self, vtable: u64) -> Option<EntryId> {
+        let debug_info = &mut self.types.debug_info;
+        let variable = debug_info.at_address(vtable)?;
+        let vtable_type = debug_info.get(variable.type_id()?)?;
+        vtable_type.reference(gimli::DW_AT_containing_type)
     }
 
-    fn add_state(&mut self, future: &Type, state: usize, steps: &mut Vec<(u64, Step)>) {
-        let locals = self.types.get(future.members[state].of);
-        // `a(b().await).await` has two `__awaitee` variables. The last one is the outer future.
-        let awaited = locals
+    /// Returns the steps of a plan, and compiles them on first use.
+    pub(super) fn steps(&mut self, plan: &'static Plan) -> &'static [Step] {
+        plan.steps.get_or_init(|| {
+            let ty = self.types.get(plan.type_id);
+            let whole = Part::whole(ty);
+            let mut compiler = PlanCompiler {
+                plans: self,
+                steps: Vec::new(),
+            };
+            match plan.role {
+                Role::Suspended(state) => compiler.add_suspended_function(ty, state),
+                Role::Transport => compiler.add_fields(whole, Role::Awaited, MAX_STRUCT_DEPTH),
+                role => compiler.add_value(whole, role, MAX_STRUCT_DEPTH),
+            }
+            compiler.steps
+        })
+    }
+}
+
+/// Collects the steps of one plan.
+struct PlanCompiler<'a> {
+    plans: &'a mut Plans,
+    steps: Vec<Step>,
+}
+
+impl PlanCompiler<'_> {
+    fn push(&mut self, offset: u64, action: Action) {
+        self.steps.push(Step { offset, action });
+    }
+
+    /// Adds the steps for the future of an async function that is suspended in this state.
+    fn add_suspended_function(&mut self, future: &Type, state: usize) {
+        let types = &mut self.plans.types;
+        let variables = Part::whole(types.get(future.members[state].type_id));
+        // `a(b().await).await` has two such variables. The last one is the outer future.
+        let awaited = variables
+            .ty
             .members
             .iter()
-            .rfind(|local| local.name == "__awaitee");
-        let awaited = awaited.map(|local| (local.offset, self.types.get(local.of)));
-        if let Some(kind) = library::of_function(&future.path) {
-            steps.push((0, Step::Purpose(kind, self.name(future))));
+            .rfind(|variable| variable.name == AWAITEE)
+            .map(|variable| types.part_of(variables, variable));
+
+        if let Some(kind) = library::wait_kind_of_function(&future.path) {
+            let name = self.leak_name(future);
+            self.push(0, Action::WaitingFunction(WaitingFunction { kind, name }));
         } else {
-            let (frame, mut code) = (
-                awaits::frame(&mut self.types, future, state, self.root),
-                None,
-            );
-            if let Some((frame, by_macro)) = frame.filter(|(frame, _)| frame.is_user_code()) {
-                code = Code::of(future, &frame);
-                let callee = by_macro
-                    .map(|name| &*name.leak())
-                    .or_else(|| Some(self.name(awaited?.1)));
-                steps.push((0, Step::Function(frame, callee.unwrap_or_default())));
+            let source = self.add_frame_if_user_code(future, state, awaited);
+            self.add_variables(future, variables.ty, source.as_ref());
+        }
+
+        if let Some(awaited) = awaited {
+            self.add_value(awaited, Role::Awaited, MAX_STRUCT_DEPTH);
+        }
+    }
+
+    /// Adds the stack frame of a suspended user function. Returns that function's source code, if
+    /// it is available.
+    fn add_frame_if_user_code(
+        &mut self,
+        future: &Type,
+        state: usize,
+        awaited: Option<Part>,
+    ) -> Option<FunctionSource> {
+        let point = awaits::locate_await(&mut self.plans.types, future, state, self.plans.root)?;
+        let frame = point.frame;
+        if !frame.is_user_code() {
+            return None;
+        }
+
+        let source = FunctionSource::read(future, &frame);
+        let callee = match (point.macro_name, awaited) {
+            (Some(macro_name), _) => &*macro_name.leak(),
+            (None, Some(awaited)) => self.leak_name(awaited.ty),
+            (None, None) => "",
+        };
+        self.push(0, Action::UserFunction { frame, callee });
+        source
+    }
+
+    /// Adds the local variables of a suspended function. `state` is the type of the variant that
+    /// contains them. The memory of a variable keeps its bytes after a move or a drop, so only the
+    /// `source` can show whether the function still has it.
+    fn add_variables(&mut self, future: &Type, state: &Type, source: Option<&FunctionSource>) {
+        let unstarted = self
+            .plans
+            .types
+            .get(future.members[UNSTARTED_STATE].type_id);
+
+        for variable in &state.members {
+            if variable.name == AWAITEE {
+                continue;
             }
-            let captured = &self.types.get(future.members[0].of).members;
-            for local in locals
-                .members
-                .iter()
-                .filter(|local| local.name != "__awaitee")
-            {
-                let is_shadowed = locals
+
+            // An async function starts by moving its arguments into other variables, so the
+            // original argument slots are stale.
+            let is_argument_slot = future.name.starts_with("{async_fn")
+                && unstarted
                     .members
                     .iter()
-                    .filter(|it| it.name == local.name)
-                    .count()
-                    > 1;
-                let is_dropped =
-                    !is_shadowed && code.as_ref().is_some_and(|code| code.drops(local.name));
-                // An async function starts by moving its arguments into other variables, so the
-                // original argument slots are stale.
-                let is_argument = future.name.starts_with("{async_fn")
-                    && captured.iter().any(|it| it.offset == local.offset);
-                let is_moved = code
-                    .as_ref()
-                    .filter(|_| !is_argument)
-                    .map(|code| code.moves(local.name));
-                if is_dropped || is_moved == Some(true) {
-                    steps.push((local.offset, Step::Doubtful(self.of(local.of, Role::Owned))));
+                    .any(|argument| argument.offset == variable.offset);
+            let fate = match source {
+                // If several variables have one name, it is unknown which of them a `drop` means.
+                Some(source) if has_unique_name(state, variable) && source.drops(variable.name) => {
+                    VariableFate::Dropped
                 }
-                let role = if is_moved == Some(false) {
-                    Role::Owned
-                } else {
-                    Role::Moved
-                };
-                if !is_dropped {
-                    let of = self.types.get(local.of);
-                    self.add((local.offset, of), role, DEPTH, steps);
-                }
-            }
-        }
-        if let Some(awaited) = awaited {
-            self.add(awaited, Role::Awaited, DEPTH, steps);
+                Some(_) if is_argument_slot => VariableFate::Unknown,
+                Some(source) if source.moves(variable.name) => VariableFate::Moved,
+                Some(_) => VariableFate::Kept,
+                None => VariableFate::Unknown,
+            };
+            self.add_variable(variable, fate);
         }
     }
 
-    fn add(
-        &mut self,
-        (at, of): (u64, &'static Type),
-        role: Role,
-        depth: u32,
-        steps: &mut Vec<(u64, Step)>,
-    ) {
+    fn add_variable(&mut self, variable: &Member, fate: VariableFate) {
+        if matches!(fate, VariableFate::Dropped | VariableFate::Moved) {
+            let plan = self.plans.get(variable.type_id, Role::Owned);
+            self.push(variable.offset, Action::Doubtful(plan));
+        }
+
+        let role = match fate {
+            VariableFate::Dropped => return,
+            VariableFate::Kept => Role::Owned,
+            VariableFate::Moved | VariableFate::Unknown => Role::MaybeMoved,
+        };
+        let part = Part {
+            offset: variable.offset,
+            ty: self.plans.types.get(variable.type_id),
+        };
+        self.add_value(part, role, MAX_STRUCT_DEPTH);
+    }
+
+    /// Adds the steps for one part of the value, depending on the kind of its type.
+    fn add_value(&mut self, part: Part, role: Role, depth_left: u32) {
+        let Part { offset, ty } = part;
         let is_awaited = role == Role::Awaited;
-        if depth == 0 || of.size == 0 || of.is_async() && !is_awaited {
+        let is_unawaited_future = ty.is_async() && !is_awaited;
+        if depth_left == 0 || ty.size == 0 || is_unawaited_future {
             return;
         }
-        recognition::check_type(&mut self.types, of);
-        let awaited = is_awaited
-            .then(|| library::awaited(&mut self.types, of))
-            .flatten();
-        if let Some(meaning) = awaited.or_else(|| library::owned(&mut self.types, of)) {
-            steps.push((at, Step::Known(meaning, self.name(of))));
-            let queue = Queue::of(&mut self.types, of).filter(|_| role == Role::Owned);
-            steps.extend(queue.map(|queue| {
-                (
-                    at,
-                    Step::Messages(queue, self.of(queue.message.id, Role::Owned)),
-                )
-            }));
-        } else if library::is_followed(of) {
-            steps.extend(self.pointer(of, role).map(|step| (at, step)));
-        } else if let Some(tag) = of.tag {
-            let variants = of.members.iter().enumerate().map(|(state, variant)| {
-                let plan = if of.is_async() {
-                    (state >= FIRST_AWAIT).then(|| self.of(of.id, Role::Suspended(state)))
-                } else {
-                    (!library::is_skipped(of, variant.name)).then(|| self.of(variant.of, role))
-                };
-                (variant.value, plan)
-            });
-            steps.push((at, Step::Enum(tag, variants.collect())));
-        } else if is_awaited && library::is_carrier(of) {
-            steps.push((at, Step::Carrier(self.of(of.id, Role::Carried))));
+        recognition::check_type(&mut self.plans.types, ty);
+
+        if let Some(value) = self.classify(ty, role) {
+            let type_name = self.leak_name(ty);
+            self.push(offset, Action::Library { value, type_name });
+            self.add_messages_if_receiver(part, role);
+        } else if library::is_owning_pointer(ty) {
+            if let Some(action) = self.pointer_action(ty, role) {
+                self.push(offset, action);
+            }
+        } else if let Some(discriminant) = ty.discriminant {
+            let action = Action::Enum {
+                discriminant,
+                variants: self.variant_plans(ty, role),
+            };
+            self.push(offset, action);
+        } else if is_awaited && library::is_transport(ty) {
+            let plan = self.plans.get(ty.id, Role::Transport);
+            self.push(offset, Action::Transport(plan));
         } else {
-            self.add_fields((at, of), role, depth, steps);
+            self.add_fields(part, role, depth_left);
         }
     }
 
-    fn add_fields(
-        &mut self,
-        (at, of): (u64, &'static Type),
-        role: Role,
-        depth: u32,
-        steps: &mut Vec<(u64, Step)>,
-    ) {
-        if role == Role::Awaited && library::has_handlers(of) {
-            steps.push((at, Step::Handler));
-        }
-        for field in of
-            .members
-            .iter()
-            .filter(|field| !library::is_skipped(of, field.name))
+    /// Returns what a value in this role means, if it has a known library type.
+    fn classify(&mut self, ty: &'static Type, role: Role) -> Option<LibraryValue> {
+        let types = &mut self.plans.types;
+        if role == Role::Awaited
+            && let Some(value) = library::classify_awaited(types, ty)
         {
-            let part = (at + field.offset, self.types.get(field.of));
-            self.add(part, role, depth - 1, steps);
+            return Some(value);
+        }
+        library::classify_owned(types, ty)
+    }
+
+    /// Adds the queued messages of a receiver, provided that the task still has that receiver.
+    fn add_messages_if_receiver(&mut self, part: Part, role: Role) {
+        if let Some(queue) = QueueLayout::read(&mut self.plans.types, part.ty)
+            && role == Role::Owned
+        {
+            let message = self.plans.get(queue.message.id, Role::Owned);
+            self.push(part.offset, Action::Messages { queue, message });
         }
     }
 
-    fn pointer(&mut self, of: &Type, role: Role) -> Option<Step> {
-        if let Some(target) = of.target {
-            return Some(Step::Pointer(self.of(target, role)));
+    fn add_fields(&mut self, owner: Part, role: Role, depth_left: u32) {
+        if role == Role::Awaited && library::contains_handlers(owner.ty) {
+            self.push(owner.offset, Action::Handler);
         }
-        let ([first, second], Role::Awaited) = (&of.members[..], role) else {
+
+        for field in &owner.ty.members {
+            if !library::is_irrelevant_member(owner.ty, field.name) {
+                let part = self.plans.types.part_of(owner, field);
+                self.add_value(part, role, depth_left - 1);
+            }
+        }
+    }
+
+    fn variant_plans(&mut self, ty: &Type, role: Role) -> Vec<VariantPlan> {
+        let mut variants = Vec::with_capacity(ty.members.len());
+        for (index, variant) in ty.members.iter().enumerate() {
+            let plan = if ty.is_async() {
+                let is_suspended = index >= FIRST_AWAIT_STATE;
+                is_suspended.then(|| self.plans.get(ty.id, Role::Suspended(index)))
+            } else {
+                let is_relevant = !library::is_irrelevant_member(ty, variant.name);
+                is_relevant.then(|| self.plans.get(variant.type_id, role))
+            };
+            variants.push(VariantPlan {
+                discriminant_value: variant.discriminant_value,
+                plan,
+            });
+        }
+        variants
+    }
+
+    /// Returns how to follow a pointer, or `None` if its target is of no interest.
+    fn pointer_action(&mut self, pointer: &Type, role: Role) -> Option<Action> {
+        if let Some(pointee) = pointer.pointee {
+            return Some(Action::Pointer(self.plans.get(pointee, role)));
+        }
+
+        // A wide pointer is a struct of two fields: the address, and a vtable or a length. It is
+        // followed only to find awaited futures.
+        let [address, metadata] = &pointer.members[..] else {
             return None;
         };
-        let target = self.types.get(first.of).target?;
-        let target = self.types.get(target);
-        if second.name == "vtable" {
-            let name = target.name.split(['<', '+']).next()?.trim_end();
-            return library::is_polled(name).then_some(Step::Object {
-                pointer: first.offset,
-                vtable: second.offset,
+        if role != Role::Awaited {
+            return None;
+        }
+        let pointee_id = self.plans.types.get(address.type_id).pointee?;
+        let pointee = self.plans.types.get(pointee_id);
+
+        if metadata.name == "vtable" {
+            let trait_name = pointee.name.split(['<', '+']).next()?.trim_end();
+            return library::is_polled_trait(trait_name).then_some(Action::TraitObject {
+                pointer_offset: address.offset,
+                vtable_offset: metadata.offset,
             });
         }
+
         // `join_all` stores its futures in a slice of enums.
-        let element = target.tag.map(|_| self.of(target.id, role))?;
-        Some(Step::Slice {
-            pointer: first.offset,
-            length: second.offset,
-            stride: target.size,
-            element,
+        let is_enum = pointee.discriminant.is_some();
+        is_enum.then(|| {
+            Action::Slice(SlicePlan {
+                pointer_offset: address.offset,
+                length_offset: metadata.offset,
+                element_size: pointee.size,
+                element: self.plans.get(pointee.id, role),
+            })
         })
     }
 
-    fn name(&mut self, of: &Type) -> &'static str {
-        awaits::function(&mut self.types, of).leak()
+    /// Returns the name of a type for a report. It lives as long as the plan.
+    fn leak_name(&mut self, ty: &Type) -> &'static str {
+        awaits::display_name(&mut self.plans.types, ty).leak()
     }
+}
+
+/// What the source code seems to have done with a variable before the current `await`.
+#[derive(Clone, Copy)]
+enum VariableFate {
+    Kept,
+    Moved,
+    Dropped,
+    Unknown,
+}
+
+fn has_unique_name(state: &Type, variable: &Member) -> bool {
+    let namesakes = state
+        .members
+        .iter()
+        .filter(|other| other.name == variable.name);
+    namesakes.count() == 1
 }

@@ -7,63 +7,83 @@ use peer_base::diag::libraries::{
     EvidenceLoss, OuterTypes, TypeContainment, UnrecognisedItem, h2, hyper, tokio,
 };
 
-use super::library::{is_any, of_function};
-use super::types::{Type, Types};
+use super::library::{matches_any, wait_kind_of_function};
+use super::types::{Part, Type, Types};
 
 /// Returns the functions that are missing from an executable with these symbols of tokio. A program
 /// that only calls `block_on` has no tasks, and needs none of them.
 pub(super) fn missing_functions(symbols: &[(u64, &[u8])]) -> Vec<UnrecognisedItem> {
-    let has = |path: &str| {
+    let has_symbol = |prefix: &str| {
         symbols
             .iter()
-            .any(|(_, symbol)| symbol.starts_with(path.as_bytes()))
+            .any(|(_, symbol)| symbol.starts_with(prefix.as_bytes()))
     };
-    if !has(tokio::POLL_SYMBOL) && !tokio::SPAWN_SYMBOLS.into_iter().any(has) {
+    let has_tasks =
+        has_symbol(tokio::POLL_SYMBOL) || tokio::SPAWN_SYMBOLS.into_iter().any(has_symbol);
+    if !has_tasks {
         return Vec::new();
     }
+
     tokio::REQUIRED_TASK_SYMBOLS
         .into_iter()
-        .filter(|(path, _)| !has(path))
+        .filter(|(prefix, _)| !has_symbol(prefix))
         .map(|(_, missing)| missing)
         .collect()
 }
 
-/// Records in `types` the private names that the type `of` implies, but that the executable lacks.
-pub(super) fn check_type(types: &mut Types, of: &'static Type) {
+/// Records in `types` the private names that the type `ty` implies, but that the executable lacks.
+pub(super) fn check_type(types: &mut Types, ty: &'static Type) {
     // Most types belong to none of these libraries, and this test is much faster than the patterns.
-    let Some((library @ (tokio::CRATE | hyper::CRATE | h2::CRATE), _)) = of.path.split_once("::")
+    let Some((library @ (tokio::CRATE | hyper::CRATE | h2::CRATE), _)) = ty.path.split_once("::")
     else {
         return;
     };
-    let all = [tokio::CONTAINMENTS, hyper::CONTAINMENTS, h2::CONTAINMENTS]
-        .into_iter()
-        .flatten();
-    for TypeContainment { outer, inner } in all.filter(|it| it.inner.path.starts_with(library)) {
-        let is_outer = match *outer {
-            OuterTypes::Named(patterns) => is_any(patterns, &of.path),
-            OuterTypes::WithField(path) => of
-                .members
-                .iter()
-                .any(|field| types.get(field.of).path == path),
-        };
-        if is_outer && types.find((0, of), &|it| it.path == inner.path).is_none() {
-            types.unrecognised.insert(*inner);
+
+    let containments = [tokio::CONTAINMENTS, hyper::CONTAINMENTS, h2::CONTAINMENTS];
+    for containment in containments.into_iter().flatten() {
+        if containment.inner.path.starts_with(library) {
+            check_containment(types, ty, containment);
         }
     }
-    if of.is_async()
-        && is_any(tokio::ACQUIRING_FUTURES, &of.path)
-        && of_function(&of.path).is_none()
+
+    // Each function that acquires a semaphore must be known as a lock, a permit or a channel.
+    if ty.is_async()
+        && matches_any(tokio::ACQUIRING_FUTURES, &ty.path)
+        && wait_kind_of_function(&ty.path).is_none()
     {
         types.unrecognised.insert(UnrecognisedItem {
             loss: EvidenceLoss::Waits,
             path: tokio::SYNC_MODULE.trim_end_matches(':'),
         });
     }
-    if is_any(&tokio::SPLIT_HALVES, &of.path) && types.behind(of, tokio::SPLIT_SHARED).is_none() {
+
+    // Each half of a split stream must point to the state that both share.
+    if matches_any(&tokio::SPLIT_HALVES, &ty.path)
+        && types.find_pointee(ty, tokio::SPLIT_SHARED).is_none()
+    {
         types.unrecognised.insert(UnrecognisedItem {
             loss: EvidenceLoss::Waits,
             path: tokio::SPLIT_SHARED,
         });
+    }
+}
+
+/// Records the inner type of a containment as unrecognised if `ty` should contain it, but does not.
+fn check_containment(types: &mut Types, ty: &'static Type, containment: &TypeContainment) {
+    let should_contain = match containment.outer {
+        OuterTypes::Named(patterns) => matches_any(patterns, &ty.path),
+        OuterTypes::WithField(path) => ty
+            .members
+            .iter()
+            .any(|field| types.get(field.type_id).path == path),
+    };
+    if !should_contain {
+        return;
+    }
+
+    let inner = types.find_part(Part::whole(ty), &|part| part.path == containment.inner.path);
+    if inner.is_none() {
+        types.unrecognised.insert(containment.inner);
     }
 }
 

@@ -3,24 +3,29 @@
 
 use std::fs;
 
-use addr2line::gimli::{self, Operation};
+use addr2line::gimli::{self, Operation, Register};
 
-use super::entries::{DwarfEntry, Entries, Id};
-use crate::traced::tasks::source_code::{self, Use};
+use super::entries::{DebugInfo, DwarfEntry, EntryId};
+use super::source_code::{self, VariableUse};
+use crate::traced::memory::Reader;
 use crate::traced::thread::PhysicalFrame;
 
-/// The DWARF register numbers of the stack pointer and the frame pointer.
-const REGISTERS: [u16; 2] = if cfg!(target_arch = "aarch64") {
+/// The DWARF register numbers of the stack pointer and the frame pointer, in the order of
+/// [`PhysicalFrame::registers`].
+const REGISTER_NUMBERS: [u16; 2] = if cfg!(target_arch = "aarch64") {
     [31, 29]
 } else {
     [7, 6]
 };
 
+/// How many levels below a function [`find_by_type`] searches.
+const MAX_SCOPE_DEPTH: isize = 8;
+
 /// A local variable that is in scope in a waiting function.
 pub(super) struct Variable {
-    pub(super) of: Id,
+    pub(super) type_id: EntryId,
     /// What the source code seems to have done with the variable.
-    pub(super) used: Use,
+    pub(super) usage: VariableUse,
     /// The base register of the variable's address, as an index into [`PhysicalFrame::registers`].
     register: usize,
     /// The first offset is added to the base register. For each further offset, the address so far
@@ -29,79 +34,122 @@ pub(super) struct Variable {
 }
 
 impl Variable {
-    /// Returns the variables of the stack frame `call`. `base` is the load base of the executable
-    /// in the process.
-    pub(super) fn all(entries: &mut Entries, call: &PhysicalFrame, base: u64) -> Option<Vec<Self>> {
-        let (function, line) = (
-            entries.at_address(call.start.checked_sub(base)?)?,
-            call.users_line?,
-        );
-        let frame = frame_register(&function)?;
-        let in_scope = function.in_scope(call.address.checked_sub(base)?);
-        let (file, first_line) = entries
-            .origin(function)
-            .declared()
-            .or_else(|| in_scope.first()?.declared())?;
+    /// Returns the variables that are in scope in the stack frame `call`. Returns `None` if the
+    /// function's debug information or its source code is missing.
+    pub(super) fn all_in_scope(
+        debug_info: &mut DebugInfo,
+        call: &PhysicalFrame,
+        load_base: u64,
+    ) -> Option<Vec<Self>> {
+        let function = debug_info.at_address(call.start.checked_sub(load_base)?)?;
+        let current_line = u64::from(call.users_line?);
+        let frame_register = frame_register(&function)?;
+        let entries = function.variables_in_scope(call.address.checked_sub(load_base)?);
+
         // Read the source, because the debug information does not record whether a variable was
         // moved.
-        let source = fs::read_to_string(file).ok()?;
-        let variable = |entry: &DwarfEntry| {
-            let declared = entry.number(gimli::DW_AT_decl_line)?.max(first_line);
-            Self::of(
-                entry,
-                frame,
-                source_code::use_of(&source, entry.name(), declared + 1..=line.into()),
-            )
-        };
-        Some(in_scope.iter().filter_map(variable).collect())
+        let function_start = debug_info
+            .origin(function)
+            .declaration()
+            .or_else(|| entries.first()?.declaration())?;
+        let source = fs::read_to_string(&function_start.file).ok()?;
+
+        let variables = entries.iter().filter_map(|entry| {
+            let declared_line = entry.number(gimli::DW_AT_decl_line)?;
+            let later_lines = declared_line.max(function_start.line) + 1..=current_line;
+            let usage = source_code::classify_use(&source, entry.name(), later_lines);
+            Self::read(entry, frame_register, usage)
+        });
+        Some(variables.collect())
     }
 
-    fn of(entry: &DwarfEntry, frame: usize, used: Use) -> Option<Self> {
-        let (mut register, mut offsets) = (frame, Vec::new());
+    /// Returns `None` unless the variable is in memory that the saved registers lead to.
+    fn read(entry: &DwarfEntry, frame_register: usize, usage: VariableUse) -> Option<Self> {
+        let mut base_register = frame_register;
+        let mut offsets = Vec::new();
         for operation in entry.location()? {
             match operation {
                 Operation::FrameOffset { offset } => offsets.push(offset),
                 Operation::RegisterOffset {
-                    register: based_on,
-                    offset,
-                    ..
+                    register, offset, ..
                 } => {
-                    register = REGISTERS.iter().position(|number| *number == based_on.0)?;
+                    base_register = register_index(register)?;
                     offsets.push(offset);
                 }
                 Operation::Deref { .. } => offsets.push(0),
                 Operation::PlusConstant { value } => {
-                    *offsets.last_mut()? = offsets.last()?.checked_add_unsigned(value)?
+                    let offset = offsets.last_mut()?;
+                    *offset = offset.checked_add_unsigned(value)?;
                 }
                 _ => return None,
             }
         }
+
         Some(Self {
-            of: entry.reference(gimli::DW_AT_type)?,
-            used,
-            register,
+            type_id: entry.type_id()?,
+            usage,
+            register: base_register,
             offsets,
         })
     }
 
-    /// Computes the variable's address in `call`. `word` reads the pointer at a given address.
-    pub(super) fn address(
-        &self,
-        call: &PhysicalFrame,
-        mut word: impl FnMut(u64) -> Option<u64>,
-    ) -> Option<u64> {
+    /// Computes the variable's address in the stack frame `call`.
+    pub(super) fn address(&self, call: &PhysicalFrame, memory: &mut Reader<'_>) -> Option<u64> {
         let (first, rest) = self.offsets.split_first()?;
-        let start = call.registers[self.register].wrapping_add_signed(*first);
-        rest.iter().try_fold(start, |at, offset| {
-            Some(word(at)?.wrapping_add_signed(*offset))
-        })
+        let mut address = call.registers[self.register].wrapping_add_signed(*first);
+        for offset in rest {
+            address = memory.word(address)?.wrapping_add_signed(*offset);
+        }
+        Some(address)
     }
 }
 
+/// A variable in one particular stack frame.
+pub(super) struct LocatedVariable {
+    pub(super) address: u64,
+    pub(super) type_id: EntryId,
+}
+
+/// Returns the first variable of the stack frame `call` that has a fixed address, and whose type
+/// name starts with `type_prefix`.
+pub(super) fn find_by_type(
+    debug_info: &mut DebugInfo,
+    call: &PhysicalFrame,
+    load_base: u64,
+    type_prefix: &str,
+) -> Option<LocatedVariable> {
+    let function = debug_info.at_address(call.start.checked_sub(load_base)?)?;
+    let frame_base = call.registers[frame_register(&function)?];
+    let variables = function.descendants(
+        MAX_SCOPE_DEPTH,
+        &[gimli::DW_TAG_variable, gimli::DW_TAG_formal_parameter],
+    );
+
+    variables.into_iter().find_map(|variable| {
+        let location = variable.single_operation(gimli::DW_AT_location)?;
+        let Operation::FrameOffset { offset } = location else {
+            return None;
+        };
+        let type_id = variable.type_id()?;
+
+        let has_wanted_type = debug_info.get(type_id)?.name().starts_with(type_prefix);
+        has_wanted_type.then_some(LocatedVariable {
+            address: frame_base.wrapping_add_signed(offset),
+            type_id,
+        })
+    })
+}
+
 /// Returns a function's frame base register, as an index into [`PhysicalFrame::registers`].
-pub(super) fn frame_register(function: &DwarfEntry) -> Option<usize> {
-    let Operation::Register { register } = function.operation(gimli::DW_AT_frame_base)? else {
-        return None;
-    };
-    REGISTERS.iter().position(|number| *number == register.0)
+fn frame_register(function: &DwarfEntry) -> Option<usize> {
+    match function.single_operation(gimli::DW_AT_frame_base)? {
+        Operation::Register { register } => register_index(register),
+        _ => None,
+    }
+}
+
+fn register_index(register: Register) -> Option<usize> {
+    REGISTER_NUMBERS
+        .iter()
+        .position(|number| *number == register.0)
 }

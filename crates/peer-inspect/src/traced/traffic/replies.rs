@@ -5,16 +5,17 @@
 //! then blame a panic that the server survived just before that reply.
 
 use std::collections::{HashMap, HashSet};
+use std::net::SocketAddr;
 
 use super::unanswered;
 use crate::os::ProcDir;
 use crate::traced::sockets::{Endpoint, Sockets};
 use crate::view::ReplyBatch;
 
-/// Reads the counters of this process's connections, so that [`replies`] can tell earlier replies
-/// from later ones, and knows those on connections that are about to close.
+/// Reads the counters of this process's connections. This lets [`replies`] tell earlier replies
+/// from later ones, and count the replies on connections that are about to close.
 pub fn count_replies() {
-    if !unanswered::is_off() {
+    if !unanswered::is_disabled() {
         unanswered::read_connections();
     }
 }
@@ -26,36 +27,53 @@ pub fn count_replies() {
 /// each other, so closed connections count only on the `client_ports`, if any are known.
 pub fn replies(pids: &[u32], client_ports: &[u16]) -> Vec<ReplyBatch> {
     let sockets = Sockets::of_all(pids);
-    let is_served = |address| sockets.values().any(|it| it.listener(address).is_some());
-    let namespaces: HashMap<_, _> = pids
+    let is_served = |address: SocketAddr| {
+        sockets
+            .values()
+            .any(|sockets| sockets.listener(address).is_some())
+    };
+    // The processes of one network namespace share the kernel's table of connections.
+    let pid_by_namespace: HashMap<_, _> = pids
         .iter()
         .map(|pid| (ProcDir::for_pid(*pid).network_namespace().ok(), *pid))
         .collect();
-    let closed = namespaces
-        .into_values()
-        .flat_map(|pid| ProcDir::for_pid(pid).closed_connections());
-    let mut open = unanswered::replies();
-    open.retain(|(endpoint, ..)| is_served(endpoint.remote));
-    let counted: HashSet<Endpoint> = open
+
+    let mut received = unanswered::received_replies();
+    received.retain(|replies| is_served(replies.endpoint.remote));
+    let counted_ends: HashSet<Endpoint> = received
         .iter()
-        .flat_map(|(endpoint, ..)| [*endpoint, endpoint.other()])
+        .flat_map(|replies| [replies.endpoint, replies.endpoint.other()])
         .collect();
-    let closed = closed.filter_map(|connection| {
-        let [local, remote] = connection.addresses;
-        let endpoint =
-            Some(Endpoint::new(local, remote)).filter(|endpoint| !counted.contains(endpoint))?;
-        let server = [endpoint.local, endpoint.remote]
-            .into_iter()
-            .find(|address| is_served(*address))?;
-        (client_ports.is_empty() || client_ports.contains(&server.port())).then_some(ReplyBatch {
-            sent_after: connection.closed_after,
-            count: 1,
-        })
-    });
-    closed
-        .chain(open.into_iter().map(|(_, sent_after, count)| ReplyBatch {
-            sent_after,
-            count: count as usize,
-        }))
-        .collect()
+
+    let mut batches = Vec::new();
+    for pid in pid_by_namespace.into_values() {
+        for closed in ProcDir::for_pid(pid).closed_connections() {
+            let [local, remote] = closed.addresses;
+            let endpoint = Endpoint::new(local, remote);
+            if counted_ends.contains(&endpoint) {
+                continue;
+            }
+
+            // The kernel may remember either end of a closed connection.
+            let server = [endpoint.local, endpoint.remote]
+                .into_iter()
+                .find(|address| is_served(*address));
+            if let Some(server) = server
+                && (client_ports.is_empty() || client_ports.contains(&server.port()))
+            {
+                batches.push(ReplyBatch {
+                    sent_after: closed.closed_after,
+                    count: 1,
+                });
+            }
+        }
+    }
+
+    for replies in received {
+        batches.push(ReplyBatch {
+            sent_after: replies.since,
+            count: replies.count as usize,
+        });
+    }
+    batches
 }

@@ -25,15 +25,17 @@
 //! `ulimit -d` or `ulimit -v`. The counters can miss a request that hangs behind `100 Continue`, as
 //! the first one over TLS, or beside answered ones on its connection.
 
+use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
+use std::iter;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use peer_base::util::{setting, sort};
 
-use super::connections::{Seen, Tracked};
-use super::exchange::Status;
+use super::connections::{ObservedRequest, Tracked};
+use super::exchange::RequestStatus;
 use crate::os::ProcDir;
 use crate::traced::budget;
 use crate::traced::memory::Memory;
@@ -42,38 +44,85 @@ use crate::traced::progress::Unchanged;
 use crate::traced::sockets::{Endpoint, Sockets};
 
 /// How long a request must be unanswered before the first snapshot is taken.
-pub(super) const UNANSWERED: Duration = Duration::from_millis(300);
+pub(super) const FIRST_SNAPSHOT_DELAY: Duration = Duration::from_millis(300);
 
 /// How long the snapshots for a request are kept after its answer, and how long those for an
 /// abandoned request take priority. A failed test may still be resolving its backtrace during that
 /// time.
-const KEPT: Duration = Duration::from_secs(5);
+const RETENTION_TIME: Duration = Duration::from_secs(5);
 
-/// The pause before the next snapshot is at least the request's age divided by `PART_OF_AGE`, and
-/// at least `TIMES_COST` times the duration of the last snapshot.
-const PART_OF_AGE: u32 = 4;
-const TIMES_COST: u32 = 4;
-/// The upper limit for the pause that is computed from `TIMES_COST`. Without it, the pause would
-/// grow on a busy machine, where a snapshot takes longer although it uses no more CPU time.
-const LONGEST_REST: Duration = Duration::from_millis(600);
+/// The pause before the next snapshot for the same request is at least the request's age divided by
+/// this number.
+const AGE_PER_PAUSE: u32 = 4;
+/// After a snapshot, the next one waits for this many times as long as the snapshot has taken.
+const COOLDOWN_PER_COST: u32 = 4;
+/// The upper limit of that cooldown. Without it, the cooldown would grow on a busy machine, where a
+/// snapshot takes longer although it uses no more CPU time.
+const MAX_COOLDOWN: Duration = Duration::from_millis(600);
 
 /// The maximum size of one node's heap copy, in bytes.
-const LIMIT: u64 = 64 << 20;
+const MAX_HEAP_SIZE: u64 = 64 << 20;
 
-/// A reduced cap on the total size of all heap copies, in bytes. It applies if the request may
+/// A reduced limit on the total size of all heap copies, in bytes. It applies if the request may
 /// already have been answered.
-const IN_DOUBT: u64 = 12 << 20;
+const MAX_TOTAL_SIZE_IF_UNCLEAR: u64 = 12 << 20;
 
-/// Identifies a request by the test's end of the connection and the request's id on that
-/// connection.
-type RequestId = (Endpoint, u64);
+/// Identifies a request among those on all connections of this process.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct RequestKey {
+    /// The test's end of the connection.
+    endpoint: Endpoint,
+    /// The id of the request on that connection.
+    id: u64,
+}
 
-/// Copies of a node's memory, taken while a request was unanswered.
+/// The last request on a connection.
+#[derive(Clone, Copy)]
+struct LastRequest {
+    key: RequestKey,
+    observed: ObservedRequest,
+}
+
+impl LastRequest {
+    fn status(self) -> RequestStatus {
+        self.observed.request.status
+    }
+
+    fn sent_at(self) -> Instant {
+        self.observed.request.sent_at
+    }
+
+    /// Returns whether the reading at `now` has found the request, which means that the client has
+    /// neither cancelled it nor closed its connection.
+    fn is_current(self, now: Instant) -> bool {
+        self.observed.last_seen_at == now
+    }
+
+    /// Returns whether the request was answered, and its connection was closed long ago.
+    fn is_long_finished(self, now: Instant) -> bool {
+        self.status() == RequestStatus::Answered
+            && self.observed.last_seen_at + RETENTION_TIME < now
+    }
+
+    /// Returns whether the client has recently given up on the request.
+    fn is_recently_abandoned(self, now: Instant) -> bool {
+        let last_seen_at = self.observed.last_seen_at;
+        self.status() != RequestStatus::Answered
+            && last_seen_at < now
+            && now <= last_seen_at + RETENTION_TIME
+    }
+}
+
+/// The copies of a node's memory that were taken while a request was unanswered.
 #[derive(Clone)]
-pub(crate) enum Earlier {
+pub(crate) enum HeapCopies {
+    /// A copy did not fit in the memory budget.
     NoRoom,
-    /// The older and the newer copy. A task that is identical in both made no progress.
-    Twice([Arc<Memory>; 2]),
+    /// A task that is identical in both copies made no progress.
+    Taken {
+        older: Arc<Memory>,
+        newer: Arc<Memory>,
+    },
 }
 
 /// The state of the nodes in the last snapshot before a failure, keyed by process id.
@@ -83,259 +132,376 @@ pub(crate) struct Past {
     /// the snapshot.
     pub(crate) answered: Option<(u16, Duration)>,
     pub(crate) sockets: HashMap<u32, Sockets>,
-    pub(crate) memories: HashMap<u32, Earlier>,
+    pub(crate) memories: HashMap<u32, HeapCopies>,
 }
 
-struct RequestSnapshot {
-    at: Instant,
-    reason: RequestId,
-    status: Status,
+/// The result of an attempt to copy the heap of a node.
+enum HeapCopy {
+    /// The copy did not fit in the memory budget.
+    NoRoom,
+    Taken(Arc<Memory>),
+}
+
+struct Snapshot {
+    taken_at: Instant,
+    /// The request for which the snapshot was taken.
+    request: RequestKey,
+    /// The status that the request had at that time.
+    status: RequestStatus,
+    /// The sockets of each node, by process id.
     sockets: HashMap<u32, Sockets>,
-    /// The heap copy of each process, or `None` if it did not fit in the memory budget.
-    memories: HashMap<u32, Option<Arc<Memory>>>,
+    /// The heaps of the nodes that need a copy, by process id.
+    heaps: HashMap<u32, HeapCopy>,
+}
+
+impl Snapshot {
+    fn heap_of(&self, pid: u32) -> Option<Arc<Memory>> {
+        match self.heaps.get(&pid)? {
+            HeapCopy::Taken(memory) => Some(Arc::clone(memory)),
+            HeapCopy::NoRoom => None,
+        }
+    }
 }
 
 /// The snapshots of one test's nodes.
 #[derive(Default)]
-pub(crate) struct RequestSnapshots {
+pub(super) struct RequestSnapshots {
     /// The last two snapshots for one request, possibly followed by the first snapshot for the next
     /// request.
-    snapshots: Vec<RequestSnapshot>,
-    /// `next` is when the next snapshot for the same request is due. `rested` is when the pause
-    /// after the last snapshot ends. No snapshot is taken before `rested`, except for the second
-    /// snapshot of a request.
-    next: Option<Instant>,
-    rested: Option<Instant>,
+    snapshots: Vec<Snapshot>,
+    /// When the next snapshot for the same request is due.
+    repeat_at: Option<Instant>,
+    /// When the cooldown after the last snapshot ends. Until then, only the second snapshot of a
+    /// request is taken.
+    cooldown_end: Option<Instant>,
     /// The requests that need no snapshot, because they were not sent to a node or have been
     /// answered.
-    ignored: HashSet<RequestId>,
-    pub(crate) unchanged: Unchanged,
+    ignored: HashSet<RequestKey>,
+    pub(super) unchanged: Unchanged,
 }
 
 impl RequestSnapshots {
     /// Takes a snapshot if one is due. `connections` were read at time `now`; `read_again` reads
     /// their current state.
-    pub(crate) fn update(
+    pub(super) fn update(
         &mut self,
         read_pids: &dyn Fn() -> Vec<u32>,
-        (connections, now): (&[Tracked], Instant),
+        connections: &[Tracked],
+        now: Instant,
         read_again: impl Fn() -> (Vec<Tracked>, Instant),
     ) {
-        let mut requests: Vec<_> = requests(connections).collect();
+        let requests: Vec<LastRequest> = last_requests(connections).collect();
         self.ignored
-            .retain(|ignored| requests.iter().any(|(id, _)| id == ignored));
-        let last = self
-            .snapshots
-            .last()
-            .and_then(|snapshot| requests.iter().find(|(id, _)| *id == snapshot.reason))
-            .copied();
-        // The test may fail for an abandoned request at any later time.
-        if last.is_some_and(|(_, seen)| {
-            seen.at + KEPT < now && seen.request.status == Status::Answered
-        }) {
+            .retain(|key| requests.iter().any(|request| request.key == *key));
+
+        // The request of the last snapshot.
+        let previous = self.snapshots.last().and_then(|snapshot| {
+            let mut requests = requests.iter().copied();
+            requests.find(|request| request.key == snapshot.request)
+        });
+        // Only the snapshots of an answered request expire. The test may fail for an abandoned
+        // request at any later time.
+        if previous.is_some_and(|previous| previous.is_long_finished(now)) {
             self.snapshots.clear();
         }
+
+        let candidates = self.select_candidates(requests, previous, now);
+        if candidates.is_empty() {
+            return;
+        }
+
+        let pids = read_pids();
+        // The sockets are slow to read, so they are read only when a candidate needs them.
+        let mut cached_sockets = None;
+        for request in candidates {
+            if !self.is_due(request, previous, now) {
+                return;
+            }
+            if request.status() == RequestStatus::Answered && !any_asks_for_copies(&pids) {
+                self.ignored.insert(request.key);
+                continue;
+            }
+
+            let sockets = cached_sockets
+                .take()
+                .unwrap_or_else(|| Sockets::of_all(&pids));
+            let Some(server) = find_server(&sockets, request.key.endpoint) else {
+                cached_sockets = Some(sockets);
+                self.ignored.insert(request.key);
+                continue;
+            };
+
+            self.unchanged.update(pids.iter().copied());
+            let snapshot = Snapshot {
+                taken_at: now,
+                request: request.key,
+                status: request.status(),
+                sockets,
+                heaps: self.copy_heaps(&pids, server, request),
+            };
+            let (connections, finished_at) = read_again();
+            self.finish_snapshot(snapshot, request, &connections, finished_at);
+            return;
+        }
+    }
+
+    /// Returns the requests that may need a snapshot, the most important one first.
+    fn select_candidates(
+        &self,
+        mut requests: Vec<LastRequest>,
+        previous: Option<LastRequest>,
+        now: Instant,
+    ) -> Vec<LastRequest> {
+        requests.retain(|request| {
+            request.is_current(now)
+                && request.observed.age() >= FIRST_SNAPSHOT_DELAY
+                && !self.ignored.contains(&request.key)
+        });
+
         // If the client has abandoned the request of the last snapshot, the test is probably about
         // to fail. The failure report needs that request's snapshots, so do not let an older
         // request replace them.
-        let abandoned = last.filter(|(_, seen)| {
-            seen.at < now && now <= seen.at + KEPT && seen.request.status != Status::Answered
-        });
-        let abandoned = abandoned
-            .filter(|_| !self.snapshots.is_empty())
-            .map(|(_, seen)| seen.request.sent_at);
-        requests.retain(|(id, seen)| {
-            let is_newer = abandoned.is_none_or(|sent_at| seen.request.sent_at > sent_at);
-            seen.at == now && seen.age() >= UNANSWERED && is_newer && !self.ignored.contains(id)
-        });
-        // It takes two snapshots to show progress. So a request's second snapshot has priority, and
-        // is taken without a pause.
-        let is_single = self.snapshots.len() % 2 == 1;
-        let completes = |id: RequestId| is_single && last.is_some_and(|(reason, _)| reason == id);
-        sort::by_key(&mut requests, |(id, seen)| {
-            std::cmp::Reverse((completes(*id), seen.request.status, seen.request.sent_at))
-        });
-        if requests.is_empty() {
-            return;
+        if let Some(previous) = previous
+            && previous.is_recently_abandoned(now)
+        {
+            requests.retain(|request| request.sent_at() > previous.sent_at());
         }
-        let (pids, mut sockets) = (read_pids(), None);
-        for (reason, seen) in requests {
-            let is_repeated = last.is_some_and(|(id, _)| id == reason);
-            let due = self.rested.max(self.next.filter(|_| is_repeated));
-            if !completes(reason) && due.is_some_and(|due| now < due) {
-                return;
-            }
-            let status = seen.request.status;
-            let may_copy = status != Status::Answered
-                || pids.iter().any(|pid| trace_setting(*pid) == Some(true));
-            let read = || Sockets::of_all(&pids);
-            let server = may_copy
-                .then(|| sockets.get_or_insert_with(read))
-                .and_then(|all| server(all, reason.0));
-            let Some((server, sockets)) = server.and_then(|server| Some((server, sockets.take()?)))
-            else {
-                self.ignored.insert(reason);
-                continue;
-            };
-            self.unchanged.update(pids.iter().copied());
-            let mut snapshot = RequestSnapshot {
-                at: now,
-                reason,
-                status,
-                sockets,
-                memories: HashMap::new(),
-            };
-            // Copy the node that received the request first, before the other nodes use up the
-            // memory budget.
-            for pid in
-                std::iter::once(server).chain(pids.iter().copied().filter(|pid| *pid != server))
-            {
-                snapshot
-                    .memories
-                    .extend(self.copy(pid, status, reason).map(|memory| (pid, memory)));
-            }
-            let (connections, after) = read_again();
-            self.rested = Some(after + ((after - now) * TIMES_COST).min(LONGEST_REST));
-            // Keep the snapshot only if the request is still pending. If the request has ended, the
-            // server may have dropped its handler while the heap was being copied.
-            if self::requests(&connections)
-                .any(|(id, it)| (id, it.at) == (reason, after) && it.request.status >= status)
-            {
-                self.next = Some(after + seen.age() / PART_OF_AGE);
-                self.add(snapshot);
-            }
-            return;
-        }
+
+        sort::by_key(&mut requests, |request| {
+            let lacks_second = self.lacks_second_snapshot(*request, previous);
+            Reverse((lacks_second, request.status(), request.sent_at()))
+        });
+        requests
     }
 
-    fn add(&mut self, snapshot: RequestSnapshot) {
-        let kept = match &self.snapshots[..] {
-            [.., last] if last.reason == snapshot.reason => {
-                self.snapshots.len() - 1..self.snapshots.len()
-            }
-            [first, second, ..] if first.reason == second.reason => 0..2,
-            _ => 0..0,
+    /// Returns whether the request has exactly one snapshot. It takes two snapshots to show
+    /// progress, so the second one has priority, and is taken without a pause.
+    fn lacks_second_snapshot(&self, request: LastRequest, previous: Option<LastRequest>) -> bool {
+        let is_last_unpaired = self.snapshots.len() % 2 == 1;
+        is_last_unpaired && previous.is_some_and(|previous| previous.key == request.key)
+    }
+
+    fn is_due(&self, request: LastRequest, previous: Option<LastRequest>, now: Instant) -> bool {
+        if self.lacks_second_snapshot(request, previous) {
+            return true;
+        }
+
+        let is_repetition = previous.is_some_and(|previous| previous.key == request.key);
+        let due_at = if is_repetition {
+            self.cooldown_end.max(self.repeat_at)
+        } else {
+            self.cooldown_end
         };
-        self.snapshots = self.snapshots.drain(kept).chain([snapshot]).collect();
+        due_at.is_none_or(|due_at| due_at <= now)
     }
 
-    /// Copies a node's heap. Returns `None` if the node needs no copy, and `Some(None)` if the copy
-    /// does not fit in the budget.
-    fn copy(&mut self, pid: u32, status: Status, reason: RequestId) -> Option<Option<Arc<Memory>>> {
-        let (ceiling, memory) = (ceiling(status, trace_setting(pid))?, Memory::of(pid).ok()?);
-        let earlier = self
+    /// Schedules the next snapshot, and keeps this one if it is valid. The `connections` were read
+    /// at `finished_at`, just after the snapshot.
+    fn finish_snapshot(
+        &mut self,
+        snapshot: Snapshot,
+        request: LastRequest,
+        connections: &[Tracked],
+        finished_at: Instant,
+    ) {
+        let cost = finished_at - snapshot.taken_at;
+        let cooldown = (cost * COOLDOWN_PER_COST).min(MAX_COOLDOWN);
+        self.cooldown_end = Some(finished_at + cooldown);
+
+        // Keep the snapshot only if the request is still pending. If the request has ended, the
+        // server may have dropped its handler while the heap was being copied.
+        let is_still_pending = last_requests(connections).any(|latest| {
+            latest.key == request.key
+                && latest.is_current(finished_at)
+                && latest.status() >= request.status()
+        });
+        if is_still_pending {
+            self.repeat_at = Some(finished_at + request.observed.age() / AGE_PER_PAUSE);
+            self.add_snapshot(snapshot);
+        }
+    }
+
+    /// Appends a snapshot, and drops those that it makes obsolete.
+    fn add_snapshot(&mut self, snapshot: Snapshot) {
+        match &self.snapshots[..] {
+            // The new snapshot forms a pair with the last one.
+            [older @ .., last] if last.request == snapshot.request => {
+                self.snapshots.drain(..older.len());
+            }
+            // A pair for another request stays until the new request has a pair of its own.
+            [first, second, ..] if first.request == second.request => self.snapshots.truncate(2),
+            _ => self.snapshots.clear(),
+        }
+        self.snapshots.push(snapshot);
+    }
+
+    /// Copies the heaps of the nodes that need it. `server` is the node that has the request.
+    fn copy_heaps(
+        &mut self,
+        pids: &[u32],
+        server: u32,
+        request: LastRequest,
+    ) -> HashMap<u32, HeapCopy> {
+        // Copy the server first, before the other nodes use up the memory budget.
+        let others = pids.iter().copied().filter(|pid| *pid != server);
+
+        let mut heaps = HashMap::new();
+        for pid in iter::once(server).chain(others) {
+            if let Some(copy) = self.copy_heap(pid, request) {
+                heaps.insert(pid, copy);
+            }
+        }
+        heaps
+    }
+
+    /// Copies a node's heap. Returns `None` if the node needs no copy, or cannot be read.
+    fn copy_heap(&mut self, pid: u32, request: LastRequest) -> Option<HeapCopy> {
+        let total_limit = max_total_size(request.status(), read_trace_setting(pid))?;
+        let memory = Memory::of(pid).ok()?;
+        let earlier_copy = self
             .snapshots
             .iter()
             .rev()
-            .find_map(|snapshot| snapshot.memories.get(&pid)?.clone());
-        // Check the budget before calling `cancels_requests`, because that function loads the
-        // server's symbols, which also takes memory.
-        let room = if earlier.is_some() && budget::left(budget::TOTAL) > 0 {
-            ceiling
+            .find_map(|snapshot| snapshot.heap_of(pid));
+
+        // A later copy shares its unchanged parts with the earlier one, so it may fit even if less
+        // than its full size is left.
+        let room = if earlier_copy.is_some() && budget::left(budget::TOTAL) > 0 {
+            total_limit
         } else {
-            budget::left(ceiling)
+            budget::left(total_limit)
         };
-        if memory.size() > room.min(LIMIT) {
-            return Some(None);
+        // Check the budget before calling `drops_abandoned_handlers`, because that function loads
+        // the server's symbols, which also takes memory.
+        if memory.size() > room.min(MAX_HEAP_SIZE) {
+            return Some(HeapCopy::NoRoom);
         }
-        if !cancels_requests(pid) {
+        if !drops_abandoned_handlers(pid) {
             return None;
         }
-        let copy = memory.copied(ceiling, earlier.as_deref()).or_else(|| {
-            // Free memory by dropping all snapshots except the last one for this request, and then
-            // retry.
-            let last = self.snapshots.pop().filter(|last| last.reason == reason);
-            let has_freed =
-                !std::mem::replace(&mut self.snapshots, last.into_iter().collect()).is_empty();
-            has_freed
-                .then(|| Memory::of(pid).ok()?.copied(ceiling, earlier.as_deref()))
-                .flatten()
-        });
-        Some(copy.map(Arc::new))
+
+        let mut copy = memory.copied(total_limit, earlier_copy.as_deref());
+        if copy.is_none() {
+            // Free memory, and then try once more.
+            let had_older_snapshots = self.snapshots.len() > 1;
+            self.keep_only_last_snapshot_for(request.key);
+            if had_older_snapshots && let Ok(memory) = Memory::of(pid) {
+                copy = memory.copied(total_limit, earlier_copy.as_deref());
+            }
+        }
+
+        match copy {
+            Some(copy) => Some(HeapCopy::Taken(Arc::new(copy))),
+            None => Some(HeapCopy::NoRoom),
+        }
     }
 
-    /// Whether there are heap copies for a request that the client has abandoned.
-    pub(crate) fn has_abandoned(&self, connections: &[Tracked], now: Instant) -> bool {
-        let Some(last) = self
-            .snapshots
-            .last()
-            .filter(|last| !last.memories.is_empty())
-        else {
+    /// Drops all snapshots, except for the last one if it belongs to this request.
+    fn keep_only_last_snapshot_for(&mut self, request: RequestKey) {
+        let last = self.snapshots.pop();
+        self.snapshots.clear();
+        if let Some(last) = last
+            && last.request == request
+        {
+            self.snapshots.push(last);
+        }
+    }
+
+    /// Returns whether there are heap copies for a request that the client has abandoned. The
+    /// `connections` were read at `now`.
+    pub(super) fn has_copies_for_abandoned_request(
+        &self,
+        connections: &[Tracked],
+        now: Instant,
+    ) -> bool {
+        let Some(snapshot) = self.snapshots.last() else {
             return false;
         };
-        requests(connections).any(|(id, seen)| {
-            id == last.reason && seen.at < now && seen.unanswered_since().is_some()
-        })
+
+        !snapshot.heaps.is_empty()
+            && last_requests(connections).any(|request| {
+                request.key == snapshot.request
+                    && request.observed.last_seen_at < now
+                    && request.status() == RequestStatus::Unanswered
+            })
     }
 
     /// Returns the state of the nodes during an unanswered request, if that request lasted into
     /// `period`.
-    pub(crate) fn past(&self, connections: &[Tracked], period: &Range<Instant>) -> Option<Past> {
-        let [older, newer] = self
-            .snapshots
-            .first_chunk()
-            .filter(|[older, newer]| older.reason == newer.reason)?;
-        let ((endpoint, _), Seen { request, .. }) = requests(connections)
-            .find(|(id, seen)| *id == newer.reason && period.start < seen.until)?;
-        let answered = (newer.status == Status::Unanswered && request.status == Status::Answered)
-            .then(|| {
-                (
-                    endpoint.remote.port(),
-                    newer.at.saturating_duration_since(request.sent_at),
-                )
-            });
-        let memories = newer
-            .memories
-            .iter()
-            .filter(|(pid, _)| cancels_requests(**pid))
-            .map(|(pid, newer)| {
-                let both = older
-                    .memories
-                    .get(pid)
-                    .cloned()
-                    .flatten()
-                    .zip(newer.clone());
-                (
-                    *pid,
-                    both.map_or(Earlier::NoRoom, |both| Earlier::Twice(both.into())),
-                )
-            });
+    pub(super) fn past(&self, connections: &[Tracked], period: &Range<Instant>) -> Option<Past> {
+        let [older, newer] = self.snapshots.first_chunk()?;
+        if older.request != newer.request {
+            return None;
+        }
+        let request = last_requests(connections).find(|request| {
+            request.key == newer.request && period.start < request.observed.ended_by
+        })?;
+
+        let is_answered_since = newer.status == RequestStatus::Unanswered
+            && request.status() == RequestStatus::Answered;
+        let port = request.key.endpoint.remote.port();
+        let waited = newer.taken_at.saturating_duration_since(request.sent_at());
+
+        let mut memories = HashMap::new();
+        for &pid in newer.heaps.keys() {
+            // A node whose heap was too large is listed even if it would have needed no copy.
+            if !drops_abandoned_handlers(pid) {
+                continue;
+            }
+            let copies = match (older.heap_of(pid), newer.heap_of(pid)) {
+                (Some(older), Some(newer)) => HeapCopies::Taken { older, newer },
+                _ => HeapCopies::NoRoom,
+            };
+            memories.insert(pid, copies);
+        }
+
         Some(Past {
-            at: newer.at,
-            answered,
+            at: newer.taken_at,
+            answered: is_answered_since.then_some((port, waited)),
             sockets: newer.sockets.clone(),
-            memories: memories.collect(),
+            memories,
         })
     }
 }
 
-/// The last request of each connection.
-fn requests(connections: &[Tracked]) -> impl Iterator<Item = (RequestId, Seen)> {
-    connections
-        .iter()
-        .filter_map(|it| it.framed.map(|seen| ((it.endpoint, seen.request.id), seen)))
+/// Returns the last request of each connection that has one.
+fn last_requests(connections: &[Tracked]) -> impl Iterator<Item = LastRequest> {
+    connections.iter().filter_map(|connection| {
+        let observed = connection.http2_request?;
+        let key = RequestKey {
+            endpoint: connection.endpoint,
+            id: observed.request.id,
+        };
+        Some(LastRequest { key, observed })
+    })
 }
 
 /// Returns the pid of the node that serves the other end of one of the test's connections.
-fn server(sockets: &HashMap<u32, Sockets>, own: Endpoint) -> Option<u32> {
+fn find_server(sockets: &HashMap<u32, Sockets>, client_end: Endpoint) -> Option<u32> {
     sockets
         .iter()
-        .find(|(_, sockets)| sockets.serves(own.other()))
+        .find(|(_, sockets)| sockets.serves(client_end.other()))
         .map(|(pid, _)| *pid)
 }
 
 /// Returns the limit on the total size of all heap copies, which depends on the request's status.
-/// Returns `None` if no copy should be taken. `trace` is the server's `PEER_TRACE` setting.
-fn ceiling(status: Status, trace: Option<bool>) -> Option<u64> {
-    match (status, trace) {
-        (_, Some(false)) | (Status::Answered, None) => None,
-        (_, Some(true)) | (Status::Unanswered, None) => Some(budget::TOTAL),
-        (Status::Unclear, None) => Some(IN_DOUBT),
+/// Returns `None` if no copy should be taken. `trace_setting` is the server's `PEER_TRACE`.
+fn max_total_size(status: RequestStatus, trace_setting: Option<bool>) -> Option<u64> {
+    match (trace_setting, status) {
+        (Some(false), _) | (None, RequestStatus::Answered) => None,
+        (Some(true), _) | (None, RequestStatus::Unanswered) => Some(budget::TOTAL),
+        (None, RequestStatus::Unclear) => Some(MAX_TOTAL_SIZE_IF_UNCLEAR),
     }
 }
 
-/// The value of `PEER_TRACE` that a process was started with.
-fn trace_setting(pid: u32) -> Option<bool> {
+/// Returns whether any of these processes was started with `PEER_TRACE=1`.
+fn any_asks_for_copies(pids: &[u32]) -> bool {
+    pids.iter()
+        .any(|pid| read_trace_setting(*pid) == Some(true))
+}
+
+/// Returns the value of `PEER_TRACE` that a process was started with.
+fn read_trace_setting(pid: u32) -> Option<bool> {
     let environment = ProcDir::for_pid(pid).read_strings("environ").ok()?;
     let value = environment
         .iter()
@@ -343,7 +509,8 @@ fn trace_setting(pid: u32) -> Option<bool> {
     setting::parse_switch(&String::from_utf8_lossy(value)).ok()
 }
 
-fn cancels_requests(pid: u32) -> bool {
+/// Returns whether a process uses hyper, which drops a request's handler when the client gives up.
+fn drops_abandoned_handlers(pid: u32) -> bool {
     ProcDir::for_pid(pid)
         .open_executable()
         .ok()

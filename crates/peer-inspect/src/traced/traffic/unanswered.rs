@@ -4,6 +4,7 @@
 //! handler is therefore gone. To preserve it, this module takes snapshots of the nodes while the
 //! request is still unanswered. The snapshots are read only if the test fails.
 
+use std::cmp::Reverse;
 use std::fmt;
 use std::ops::Range;
 use std::sync::{Arc, Weak};
@@ -13,31 +14,38 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
 use peer_base::util::{io_thread, setting, threads};
 
-use super::connections::{Connections, Tracked};
-use super::exchange::Status;
-use super::snapshots::{Past, RequestSnapshots, UNANSWERED};
+use super::connections::{Connections, ReceivedReplies, Tracked};
+use super::exchange::RequestStatus;
+use super::snapshots::{FIRST_SNAPSHOT_DELAY, Past, RequestSnapshots};
 use crate::traced::progress::Unchanged;
-use crate::traced::sockets::Endpoint;
 
 /// The interval between two readings of the connections. It is also the minimum interval between
 /// two snapshots of the nodes.
-const INTERVAL: Duration = Duration::from_millis(150);
+const READ_INTERVAL: Duration = Duration::from_millis(150);
 
-/// After this time without a new or an open request, the interval grows to [`UNANSWERED`]. A new
-/// request is then still seen before its first snapshot is due.
-const QUIET: Duration = Duration::from_secs(1);
+/// The interval between two readings while the connections are quiet. A new request is then still
+/// seen before its first snapshot is due.
+const QUIET_READ_INTERVAL: Duration = FIRST_SNAPSHOT_DELAY;
 
-/// A test that is watched.
-struct Test {
+/// The connections count as quiet after this time without a new or an open request.
+const QUIET_AFTER: Duration = Duration::from_secs(1);
+
+struct WatchedTest {
     /// Returns the process ids of the test's nodes on this machine.
-    pids: Box<dyn Fn() -> Vec<u32> + Send + Sync>,
+    read_pids: Box<dyn Fn() -> Vec<u32> + Send + Sync>,
     snapshots: Mutex<RequestSnapshots>,
 }
 
 struct WatchedTests {
-    tests: Vec<Weak<Test>>,
+    tests: Vec<Weak<WatchedTest>>,
     /// Whether the single thread that watches all tests is running.
     has_thread: bool,
+}
+
+impl WatchedTests {
+    fn live_tests(&self) -> Vec<Arc<WatchedTest>> {
+        self.tests.iter().filter_map(Weak::upgrade).collect()
+    }
 }
 
 static WATCHED: Mutex<WatchedTests> = Mutex::new(WatchedTests {
@@ -48,14 +56,16 @@ static CONNECTIONS: Mutex<Connections> = Mutex::new(Connections::new());
 
 /// Watches the connections to the nodes of one test, until it is dropped.
 pub struct Watch {
-    task: Option<tokio::task::AbortHandle>,
-    _test: Arc<Test>,
+    /// The task that hands the test to the watcher thread. It is `None` if watching is disabled.
+    registration: Option<tokio::task::AbortHandle>,
+    /// The watcher thread keeps only a weak reference, so the watching ends with this one.
+    _test: Arc<WatchedTest>,
 }
 
 impl fmt::Debug for Watch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Watch")
-            .field("is_on", &self.task.is_some())
+            .field("is_on", &self.registration.is_some())
             .finish_non_exhaustive()
     }
 }
@@ -63,26 +73,19 @@ impl fmt::Debug for Watch {
 impl Watch {
     /// Starts watching. `pids` returns the process ids of the test's nodes on this machine.
     pub fn start(pids: impl Fn() -> Vec<u32> + Send + Sync + 'static) -> Self {
-        let test = Arc::new(Test {
-            pids: Box::new(pids),
+        let test = Arc::new(WatchedTest {
+            read_pids: Box::new(pids),
             snapshots: Mutex::default(),
         });
-        let weak = Arc::downgrade(&test);
-        // A test needs no thread while it has no node, or while none of its requests can be old
-        // enough.
-        let watch = async move {
-            Deadline::after(UNANSWERED).wait().await;
-            while weak.upgrade().is_some_and(|test| (test.pids)().is_empty()) {
-                Deadline::after(INTERVAL).wait().await;
-            }
-            let mut watched = WATCHED.lock();
-            watched.tests.push(weak);
-            // If the thread cannot be started, no snapshots are taken.
-            watched.has_thread =
-                watched.has_thread || threads::spawn("peer-requests", watch_all).is_ok();
+
+        let registration = if is_disabled() {
+            None
+        } else {
+            let task = io_thread::spawn(register_when_needed(Arc::downgrade(&test)));
+            Some(task.abort_handle())
         };
         Self {
-            task: (!is_off()).then(|| io_thread::spawn(watch).abort_handle()),
+            registration,
             _test: test,
         }
     }
@@ -90,52 +93,82 @@ impl Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        self.task.iter().for_each(io_thread::abort);
+        if let Some(task) = &self.registration {
+            io_thread::abort(task);
+        }
     }
 }
 
-pub(super) fn is_off() -> bool {
+/// Returns whether `PEER_TRACE` turns the watching off for this process.
+pub(super) fn is_disabled() -> bool {
     setting::read_text("PEER_TRACE").is_some_and(|value| setting::is_off(&value))
 }
 
-/// Runs until no test is watched.
+/// Hands a test to the watcher thread, and starts that thread if necessary.
+async fn register_when_needed(test: Weak<WatchedTest>) {
+    // A test needs no thread while none of its requests can be old enough, or while it has no node.
+    Deadline::after(FIRST_SNAPSHOT_DELAY).wait().await;
+    while test
+        .upgrade()
+        .is_some_and(|test| (test.read_pids)().is_empty())
+    {
+        Deadline::after(READ_INTERVAL).wait().await;
+    }
+
+    let mut watched = WATCHED.lock();
+    watched.tests.push(test);
+    if !watched.has_thread {
+        // If the thread cannot be started, no snapshots are taken.
+        watched.has_thread = threads::spawn("peer-requests", run_watcher_thread).is_ok();
+    }
+}
+
+/// Reads the connections and takes the snapshots that are due, until no test is watched.
 #[expect(
     clippy::disallowed_methods,
     reason = "no event says that a connection is silent"
 )]
-fn watch_all() {
-    let mut active_at = Instant::now();
-    while let Some(tests) = watched_tests() {
+fn run_watcher_thread() {
+    let mut last_active_at = Instant::now();
+    while let Some(tests) = tests_for_next_reading() {
         let (connections, now) = read_connections();
         for test in tests {
-            test.snapshots
-                .lock()
-                .update(&test.pids, (&connections, now), read_connections);
+            let mut snapshots = test.snapshots.lock();
+            snapshots.update(&test.read_pids, &connections, now, read_connections);
         }
-        let mut requests = connections
-            .iter()
-            .filter_map(|it| it.framed)
-            .filter(|seen| seen.at == now);
-        if requests.any(|seen| seen.request.status != Status::Answered || seen.age() < UNANSWERED) {
-            active_at = now;
+
+        if has_new_or_open_request(&connections, now) {
+            last_active_at = now;
         }
-        std::thread::sleep(if now < active_at + QUIET {
-            INTERVAL
+        let interval = if now < last_active_at + QUIET_AFTER {
+            READ_INTERVAL
         } else {
-            UNANSWERED
-        });
+            QUIET_READ_INTERVAL
+        };
+        std::thread::sleep(interval);
     }
 }
 
 /// Returns the tests that are being watched. Returns `None` if there are none, and the watcher
 /// thread must then exit.
-fn watched_tests() -> Option<Vec<Arc<Test>>> {
+fn tests_for_next_reading() -> Option<Vec<Arc<WatchedTest>>> {
     let mut watched = WATCHED.lock();
     watched.tests.retain(|test| test.strong_count() > 0);
+
     watched.has_thread = !watched.tests.is_empty();
-    watched
-        .has_thread
-        .then(|| watched.tests.iter().filter_map(Weak::upgrade).collect())
+    watched.has_thread.then(|| watched.live_tests())
+}
+
+/// Returns whether the reading at `now` has found a request that is young or not answered.
+fn has_new_or_open_request(connections: &[Tracked], now: Instant) -> bool {
+    connections
+        .iter()
+        .filter_map(|connection| connection.http2_request)
+        .filter(|observed| observed.last_seen_at == now)
+        .any(|observed| {
+            observed.request.status != RequestStatus::Answered
+                || observed.age() < FIRST_SNAPSHOT_DELAY
+        })
 }
 
 /// Reads the open and recently closed connections of this process. Also returns the time of the
@@ -146,38 +179,31 @@ pub(crate) fn read_connections() -> (Vec<Tracked>, Instant) {
     (connections.all(), now)
 }
 
-/// Returns how many replies have arrived on each connection of this process, each time after the
-/// given moment.
-pub(crate) fn replies() -> Vec<(Endpoint, Instant, u32)> {
+/// Returns the replies that the readings so far have found on the connections of this process.
+pub(super) fn received_replies() -> Vec<ReceivedReplies> {
     CONNECTIONS.lock().replies.iter().copied().collect()
 }
 
 /// Returns the test that these nodes belong to. If several tests share these nodes, chooses the
-/// test that uses the largest number of them.
-fn test_of(pids: &[u32]) -> Option<Arc<Test>> {
-    let tests: Vec<_> = WATCHED
-        .lock()
-        .tests
-        .iter()
-        .filter_map(Weak::upgrade)
-        .collect();
-    let fit = |test: &Arc<Test>| {
-        let known = (test.pids)();
-        (
-            known.iter().filter(|pid| pids.contains(pid)).count(),
-            std::cmp::Reverse(known.len()),
-        )
-    };
-    tests
-        .into_iter()
-        .max_by_key(fit)
-        .filter(|test| fit(test).0 > 0)
+/// test that uses the largest number of them, and then the one with the fewest other nodes.
+fn find_test(pids: &[u32]) -> Option<Arc<WatchedTest>> {
+    let count_shared =
+        |test_pids: &[u32]| test_pids.iter().filter(|pid| pids.contains(pid)).count();
+
+    let tests = WATCHED.lock().live_tests();
+    let best = tests.into_iter().max_by_key(|test| {
+        let test_pids = (test.read_pids)();
+        (count_shared(&test_pids), Reverse(test_pids.len()))
+    })?;
+
+    let shares_a_node = count_shared(&(best.read_pids)()) > 0;
+    shares_a_node.then_some(best)
 }
 
 /// Returns how long each thread of these nodes has gone without a voluntary context switch. The
 /// result is empty if no request has hung.
 pub(crate) fn unchanged(pids: &[u32]) -> Unchanged {
-    let mut unchanged = test_of(pids)
+    let mut unchanged = find_test(pids)
         .map(|test| test.snapshots.lock().unchanged.clone())
         .unwrap_or_default();
     if !unchanged.is_empty() {
@@ -189,10 +215,18 @@ pub(crate) fn unchanged(pids: &[u32]) -> Unchanged {
 /// Returns the state of these nodes during an unanswered request, if that request lasted into
 /// `period`.
 pub(crate) fn past(pids: &[u32], connections: &[Tracked], period: &Range<Instant>) -> Option<Past> {
-    test_of(pids)?.snapshots.lock().past(connections, period)
+    find_test(pids)?.snapshots.lock().past(connections, period)
 }
 
-/// Whether the heaps of these nodes were copied for a request that their test has abandoned since.
-pub(crate) fn has_abandoned(pids: &[u32], connections: &[Tracked], now: Instant) -> bool {
-    test_of(pids).is_some_and(|test| test.snapshots.lock().has_abandoned(connections, now))
+/// Returns whether the heaps of these nodes were copied for a request that their test has abandoned
+/// since. The `connections` were read at `now`.
+pub(crate) fn has_copies_for_abandoned_request(
+    pids: &[u32],
+    connections: &[Tracked],
+    now: Instant,
+) -> bool {
+    find_test(pids).is_some_and(|test| {
+        let snapshots = test.snapshots.lock();
+        snapshots.has_copies_for_abandoned_request(connections, now)
+    })
 }

@@ -9,13 +9,13 @@ use super::*;
 use crate::traced::actor::{Holding, Resource, Wait};
 use crate::traced::hangs::requests::Framing;
 use crate::traced::sockets::{Endpoint, Socket, Sockets};
-use crate::traced::traffic::connections::{Seen, Tracked, period};
-use crate::traced::traffic::exchange::{self, Status};
+use crate::traced::traffic::connections::{ObservedRequest, Tracked, period};
+use crate::traced::traffic::exchange::{Request, RequestStatus};
 
 /// The port of the test's connection to the first node.
 const TEST: u16 = 999;
 
-/// Creates an actor at the given source line.
+/// Creates an actor at the given source line, which identifies it in the assertions.
 fn actor(line: u32, waits: &[Wait], holds: &[Resource]) -> Actor {
     let frames = [StackFrame::with_location(
         format!("kv::f{line}"),
@@ -61,74 +61,93 @@ fn endpoint(local: u16, remote: u16) -> Endpoint {
     )
 }
 
+fn connected(endpoint: Endpoint) -> Socket {
+    Socket {
+        endpoint,
+        is_listener: false,
+        is_hung_up: false,
+        has_unread_data: false,
+    }
+}
+
+/// Returns the sockets of a node that only listens on this port.
+fn listening_on(port: u16) -> Sockets {
+    let listener = Socket {
+        is_listener: true,
+        ..connected(endpoint(port, 0))
+    };
+    let mut sockets = Sockets::default();
+    sockets.open.insert(0, listener);
+    sockets
+}
+
+/// Returns a connection of the test to the first node, with an unanswered request.
+fn unanswered_connection(port: u16, sent_at: Instant, last_seen_at: Instant) -> Tracked {
+    let observed = ObservedRequest {
+        request: Request {
+            id: 1,
+            sent_at,
+            status: RequestStatus::Unanswered,
+        },
+        last_seen_at,
+        ended_by: last_seen_at,
+    };
+    Tracked {
+        endpoint: endpoint(port, 0),
+        seen: [sent_at, last_seen_at],
+        http2_request: Some(observed),
+        plain_request: Some(observed),
+    }
+}
+
+/// Analyses nodes that run no remote function.
+fn analyse(nodes: &[NodeState<'_>], clients: Clients<'_>) -> HangEvidence {
+    let functions = RemoteFunctionPaths {
+        remote: Vec::new(),
+        in_flight: Vec::new(),
+        closures: Vec::new(),
+    };
+    Findings::of(nodes, clients, &functions).hang
+}
+
 /// Analyses these nodes while the test waits for a reply from the first one. Each connection is
 /// given as (client port, client node, server node). Each node listens on the port that equals its
 /// index.
 fn found(nodes: &[&[Actor]], connections: &[(u16, usize, usize)]) -> HangEvidence {
-    let open = |endpoint, is_listener| Socket {
-        endpoint,
-        is_listener,
-        is_hung_up: false,
-        has_unread_data: false,
-    };
-    let mut sockets = vec![Sockets::default(); nodes.len()];
-    for (port, sockets) in (0..).zip(&mut sockets) {
-        sockets.open.insert(0, open(endpoint(port, 0), true));
-    }
+    let mut sockets: Vec<Sockets> = (0..).take(nodes.len()).map(listening_on).collect();
     sockets[0]
         .open
-        .insert(TEST.into(), open(endpoint(0, TEST), false));
-    for &(port, from, to) in connections {
-        let client = endpoint(port, to.try_into().unwrap());
-        sockets[from].open.insert(port.into(), open(client, false));
-        sockets[to]
+        .insert(TEST.into(), connected(endpoint(0, TEST)));
+    for &(port, client, server) in connections {
+        let client_end = endpoint(port, server.try_into().unwrap());
+        sockets[client]
             .open
-            .insert(port.into(), open(client.other(), false));
+            .insert(port.into(), connected(client_end));
+        sockets[server]
+            .open
+            .insert(port.into(), connected(client_end.other()));
     }
+
     let ids: Vec<_> = (0..nodes.len())
-        .map(|at| NodeId::named(&at.to_string()))
+        .map(|index| NodeId::named(&index.to_string()))
         .collect();
     let states: Vec<_> = (0..nodes.len())
-        .map(|at| NodeState {
-            id: &ids[at],
-            actors: nodes[at],
-            sockets: &sockets[at],
+        .map(|index| NodeState {
+            id: &ids[index],
+            actors: nodes[index],
+            sockets: &sockets[index],
         })
         .collect();
+
     let sent_at = Instant::now();
-    let at = sent_at + Duration::from_secs(3);
-    let seen = Some(Seen {
-        request: exchange::Request {
-            id: 1,
-            sent_at,
-            status: Status::Unanswered,
-        },
-        at,
-        until: at,
-    });
-    let connections = [Tracked {
-        endpoint: endpoint(TEST, 0),
-        seen: [sent_at, at],
-        framed: seen,
-        plain: seen,
-    }];
-    let framings = &vec![Framing::Plain; nodes.len()];
+    let failed_at = sent_at + Duration::from_secs(3);
     let clients = Clients {
-        connections: &connections,
-        framings,
-        period: &period(None, at),
-        read_at: at,
+        connections: &[unanswered_connection(TEST, sent_at, failed_at)],
+        framings: &vec![Framing::Plain; nodes.len()],
+        period: &period(None, failed_at),
+        read_at: failed_at,
     };
-    Findings::of(
-        &states,
-        clients,
-        &RemoteFunctionPaths {
-            remote: Vec::new(),
-            in_flight: Vec::new(),
-            closures: Vec::new(),
-        },
-    )
-    .hang
+    analyse(&states, clients)
 }
 
 fn lines(parties: &[WaitParty]) -> Vec<u32> {
@@ -138,6 +157,7 @@ fn lines(parties: &[WaitParty]) -> Vec<u32> {
         .collect()
 }
 
+/// Returns the source lines and the escape of each cycle in a single node.
 fn cycles(actors: &[Actor]) -> Vec<(Vec<u32>, Option<CycleEscape>)> {
     found(&[actors], &[])
         .cycles
@@ -149,10 +169,8 @@ fn cycles(actors: &[Actor]) -> Vec<(Vec<u32>, Option<CycleEscape>)> {
 #[test]
 fn a_cycle_of_locks_is_a_deadlock_unless_something_can_end_it() {
     let [one, two, three] = [1, 2, 3].map(Resource::Memory);
-    let (first, second) = (
-        actor(1, &[lock(1)], &[two]),
-        actor(2, &[lock(2)], &[one, three]),
-    );
+    let first = actor(1, &[lock(1)], &[two]);
+    let second = actor(2, &[lock(2)], &[one, three]);
     let with = |other: Actor| cycles(&[first.clone(), other]);
     assert_eq!(
         cycles(&[actor(9, &[lock(3)], &[]), first.clone(), second.clone()]),
@@ -349,7 +367,7 @@ fn a_semaphore_without_a_holder_says_so() {
 #[test]
 fn a_request_that_the_test_has_given_up_comes_first() {
     let failed_at = Instant::now() + Duration::from_secs(9);
-    let (read_at, ids) = (failed_at + Duration::from_millis(300), [NodeId::named("0")]);
+    let read_at = failed_at + Duration::from_millis(300);
     // For each request: its port, its age at the failure in milliseconds, and when it was last
     // seen.
     let requests = [
@@ -358,57 +376,31 @@ fn a_request_that_the_test_has_given_up_comes_first() {
         (3, 900, read_at),
         (4, 100, read_at),
     ];
-    let (mut sockets, mut actors, mut connections) = (Sockets::default(), Vec::new(), Vec::new());
-    let open = |endpoint, is_listener| Socket {
-        endpoint,
-        is_listener,
-        is_hung_up: false,
-        has_unread_data: false,
-    };
-    sockets.open.insert(0, open(endpoint(0, 0), true));
-    for (port, age, at) in requests {
+
+    let mut sockets = listening_on(0);
+    let mut actors = Vec::new();
+    let mut connections = Vec::new();
+    for (port, age, last_seen_at) in requests {
         sockets
             .open
-            .insert(port.into(), open(endpoint(0, port), false));
+            .insert(port.into(), connected(endpoint(0, port)));
         actors.push(actor(port.into(), &[], &[socket(port)]));
         let sent_at = failed_at.checked_sub(Duration::from_millis(age)).unwrap();
-        let seen = Some(Seen {
-            request: exchange::Request {
-                id: 1,
-                sent_at,
-                status: Status::Unanswered,
-            },
-            at,
-            until: at,
-        });
-        connections.push(Tracked {
-            endpoint: endpoint(port, 0),
-            seen: [sent_at, at],
-            framed: seen,
-            plain: seen,
-        });
+        connections.push(unanswered_connection(port, sent_at, last_seen_at));
     }
+
     let clients = Clients {
         connections: &connections,
         framings: &[Framing::Plain],
         period: &period(None, failed_at),
         read_at,
     };
-    let nodes = [NodeState {
-        id: &ids[0],
+    let node = NodeState {
+        id: &NodeId::named("0"),
         actors: &actors,
         sockets: &sockets,
-    }];
-    let hang = Findings::of(
-        &nodes,
-        clients,
-        &RemoteFunctionPaths {
-            remote: Vec::new(),
-            in_flight: Vec::new(),
-            closures: Vec::new(),
-        },
-    )
-    .hang;
+    };
+    let hang = analyse(&[node], clients);
     assert_eq!(
         hang.requests
             .iter()
@@ -461,13 +453,11 @@ fn proxies_and_duplex_links_are_no_cycles() {
 
 #[test]
 fn a_task_that_reads_its_connection_does_not_wait_for_its_shutdown() {
-    let (signal, task) = (
-        Wait {
-            kind: WaitKind::Message,
-            resource: None,
-        },
-        [socket(TEST), Resource::Memory(7)],
-    );
+    let signal = Wait {
+        kind: WaitKind::Message,
+        resource: None,
+    };
+    let task = [socket(TEST), Resource::Memory(7)];
     let shown = |actors: &[Actor]| lines(&found(&[actors], &[]).requests[0].chain.parties);
     assert_eq!(
         shown(&[actor(1, &[signal], &task), actor(2, &[io(TEST)], &task)]),
