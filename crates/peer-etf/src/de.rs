@@ -11,11 +11,12 @@ use serde::de::{
     DeserializeSeed, EnumAccess, IntoDeserializer, MapAccess, SeqAccess, VariantAccess, Visitor,
 };
 
-use super::display::shown;
+use super::big_integer;
+use super::display::format_for_error;
 use super::error::InvalidTerm;
-use super::mapping::{ATOM, TERM, is_name, is_none, snake};
-use super::reader::{Reader, Token, magnitude, signed};
-use super::writer::{BYTES, TRUE};
+use super::mapping::{ATOM, TERM, atom_matches_name, is_none, to_snake_case};
+use super::reader::{Reader, Token, char_from_code};
+use super::writer::{BYTE_TERMS, TRUE};
 
 type Result<T, E = InvalidTerm> = std::result::Result<T, E>;
 
@@ -24,90 +25,123 @@ type Result<T, E = InvalidTerm> = std::result::Result<T, E>;
 pub(crate) struct Deserializer<'de> {
     reader: Reader<'de>,
     /// The position of the reader before the most recent token.
-    last: Reader<'de>,
+    before_token: Reader<'de>,
     /// Whether the term is the bare atom `ok` or `error`, read as a `Result`. The missing payload
     /// is then read as `()`, so that `error` becomes `Err(())`.
-    is_result: bool,
+    is_bare_result: bool,
 }
 
 impl<'de> Deserializer<'de> {
     pub(crate) fn new(reader: Reader<'de>) -> Self {
         Self {
-            last: reader.clone(),
+            before_token: reader.clone(),
             reader,
-            is_result: false,
+            is_bare_result: false,
         }
     }
 
-    fn next(&mut self) -> Result<Token<'de>> {
-        self.last = self.reader.clone();
+    fn next_token(&mut self) -> Result<Token<'de>> {
+        self.before_token = self.reader.clone();
         Ok(self.reader.next()?)
     }
 
     /// Rewinds the reader to the start of the most recent token.
-    fn back(&mut self) {
-        self.reader = self.last.clone();
+    fn unread_token(&mut self) {
+        self.reader = self.before_token.clone();
     }
 
     /// Returns a type mismatch error for the term that starts at the most recent token.
-    fn wrong<T>(&self, wanted: &str) -> Result<T> {
+    fn mismatch<T>(&self, expected: &str) -> Result<T> {
         Err(InvalidTerm::new(format_args!(
-            "expected {wanted}, got {}",
-            shown(self.last.rest())
+            "expected {expected}, got {}",
+            format_for_error(self.before_token.rest())
         )))
     }
 
-    fn integer<V: Visitor<'de>>(&self, token: &Token<'_>, visitor: V) -> Result<V::Value> {
-        let (is_negative, digits) = match token {
-            Token::Integer(number) => return visitor.visit_i64(*number),
-            Token::Big {
-                is_negative,
-                digits,
-            } => (*is_negative, digits),
-            _ => return self.wrong("an integer"),
-        };
-        let magnitude = magnitude(digits);
-        match (
-            magnitude,
-            magnitude.and_then(|magnitude| signed(is_negative, magnitude)),
-        ) {
-            (_, Some(number)) => match u64::try_from(number) {
-                Ok(number) => visitor.visit_u64(number),
-                Err(_) => visitor.visit_i128(number),
-            },
-            (Some(magnitude), None) if !is_negative => visitor.visit_u128(magnitude),
-            _ => self.wrong("an integer of at most 128 bits"),
+    /// Reads the next term if it is an atom, and returns whether it was one that `is_wanted`.
+    fn read_atom_that(&mut self, is_wanted: impl FnOnce(&str) -> bool) -> bool {
+        self.reader.atom().is_ok_and(|atom| is_wanted(&atom))
+    }
+
+    /// Reads the tail of a list whose items have been read.
+    fn expect_end_of_list(&mut self) -> Result<()> {
+        match self.reader.next()? {
+            Token::Nil => Ok(()),
+            _ => Err(InvalidTerm::new("the list is improper")),
         }
     }
 
-    /// Visits the items of a list. If `length` is given, a tuple is also accepted, and the number
-    /// of items must match.
-    fn items<V: Visitor<'de>>(
+    fn deserialize_integer<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value> {
+        if let Some(number) = self.reader.take_small_integer() {
+            return visitor.visit_i64(number);
+        }
+        let token = self.next_token()?;
+        self.visit_integer(&token, visitor)
+    }
+
+    /// Visits an integer as the first of `i64`, `u64`, `i128` and `u128` in which it fits.
+    fn visit_integer<V: Visitor<'de>>(&self, token: &Token<'_>, visitor: V) -> Result<V::Value> {
+        let (is_negative, digits) = match *token {
+            Token::Integer(number) => return visitor.visit_i64(number),
+            Token::Big {
+                is_negative,
+                digits,
+            } => (is_negative, digits),
+            _ => return self.mismatch("an integer"),
+        };
+
+        if let Some(number) = big_integer::to_i128(is_negative, digits) {
+            return match u64::try_from(number) {
+                Ok(number) => visitor.visit_u64(number),
+                Err(_) => visitor.visit_i128(number),
+            };
+        }
+        match big_integer::to_u128(digits) {
+            Some(number) if !is_negative => visitor.visit_u128(number),
+            _ => self.mismatch("an integer of at most 128 bits"),
+        }
+    }
+
+    /// Visits the items of a list, a string or a binary. If the target type has a `fixed_length`, a
+    /// tuple is also accepted, and the number of items must match.
+    fn visit_list<V: Visitor<'de>>(
         &mut self,
         token: Token<'de>,
-        length: Option<usize>,
+        fixed_length: Option<usize>,
         visitor: V,
     ) -> Result<V::Value> {
-        let is_list = matches!(token, Token::List(_));
-        let Some(items) = Items::of(&token, length.is_some()) else {
-            return self.wrong("a list");
+        let items = match token {
+            Token::Tuple(count) if fixed_length.is_some() => Items::Terms(count),
+            Token::List(count) => Items::Terms(count),
+            Token::Nil => Items::Terms(0),
+            Token::Text(bytes) | Token::Binary(bytes) => Items::Bytes(bytes),
+            _ => return self.mismatch("a list"),
         };
-        if let Some(length) = length.filter(|length| *length != items.left()) {
-            return self.wrong(&format!("{length} items"));
+        if let Some(length) = fixed_length
+            && length != items.len()
+        {
+            return self.mismatch(&format!("{length} items"));
         }
-        let value = self.sequence(items, visitor)?;
-        if is_list && self.reader.next()? != Token::Nil {
-            return Err(InvalidTerm::new("the list is improper"));
+
+        let value = self.visit_items(items, visitor)?;
+        if matches!(token, Token::List(_)) {
+            self.expect_end_of_list()?;
         }
         Ok(value)
     }
 
-    fn sequence<V: Visitor<'de>>(&mut self, mut items: Items<'de>, visitor: V) -> Result<V::Value> {
-        let value = visitor.visit_seq(Sequence {
-            of: self,
+    /// Visits the items, and fails if the visitor does not take all of them.
+    fn visit_items<V: Visitor<'de>>(
+        &mut self,
+        mut items: Items<'de>,
+        visitor: V,
+    ) -> Result<V::Value> {
+        let value = visitor.visit_seq(ItemAccess {
+            deserializer: self,
             items: &mut items,
         })?;
-        match items.left() {
+
+        match items.len() {
             0 => Ok(value),
             left => Err(InvalidTerm::new(format_args!(
                 "the term has {left} more items than expected"
@@ -115,25 +149,27 @@ impl<'de> Deserializer<'de> {
         }
     }
 
-    fn pairs<V: Visitor<'de>>(&mut self, token: &Token<'de>, visitor: V) -> Result<V::Value> {
-        let mut field_names = None;
-        let (left, is_map) = match token {
+    /// Visits the pairs of a map, a native record or a list of pairs, and fails if the visitor does
+    /// not take all of them.
+    fn visit_pairs<V: Visitor<'de>>(&mut self, token: &Token<'de>, visitor: V) -> Result<V::Value> {
+        let (count, source) = match *token {
             Token::Record { fields, names, .. } => {
-                let names = field_names.insert(Reader::new(names));
-                let (_module, _record) = (names.skip()?, names.skip()?);
-                (*fields, true)
+                let mut field_names = Reader::new(names);
+                let _module = field_names.skip()?;
+                let _record = field_names.skip()?;
+                (fields, PairSource::Record { field_names })
             }
-            Token::Map(pairs) => (*pairs, true),
-            Token::Nil => (0, true),
-            Token::List(pairs) => (*pairs, false),
-            _ => return self.wrong("a map"),
+            Token::Map(pairs) => (pairs, PairSource::Map),
+            Token::Nil => (0, PairSource::Map),
+            Token::List(pairs) => (pairs, PairSource::List),
+            _ => return self.mismatch("a map"),
         };
+
         let mut pairs = PairAccess {
-            of: self,
-            left,
-            is_map,
+            deserializer: self,
+            source,
+            left: count,
             is_flag: false,
-            field_names,
             key: &[],
         };
         let value = visitor.visit_map(&mut pairs)?;
@@ -143,17 +179,19 @@ impl<'de> Deserializer<'de> {
                 pairs.left
             )));
         }
-        if !is_map && self.reader.next()? != Token::Nil {
-            return Err(InvalidTerm::new("the list is improper"));
+
+        if matches!(token, Token::List(_)) {
+            self.expect_end_of_list()?;
         }
         Ok(value)
     }
 }
 
-macro_rules! as_another {
-    ($($name:ident)* => $other:ident) => { $(
+/// Implements the listed methods of `serde::Deserializer` by calling the method after the arrow.
+macro_rules! forward_methods {
+    ($($name:ident)* => $target:ident) => { $(
         fn $name<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-            self.$other(visitor)
+            self.$target(visitor)
         }
     )* };
 }
@@ -161,13 +199,16 @@ macro_rules! as_another {
 impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
     type Error = InvalidTerm;
 
-    as_another!(deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128 => deserialize_u128);
-    as_another!(deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 => deserialize_u128);
-    as_another!(deserialize_string => deserialize_str);
-    as_another!(deserialize_byte_buf => deserialize_bytes);
+    forward_methods! {
+        deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128
+        deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128
+        => deserialize_integer
+    }
+    forward_methods!(deserialize_string => deserialize_str);
+    forward_methods!(deserialize_byte_buf => deserialize_bytes);
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self.next()? {
+        match self.next_token()? {
             Token::Atom(atom) => match &*atom {
                 "true" => visitor.visit_bool(true),
                 "false" => visitor.visit_bool(false),
@@ -179,57 +220,51 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
                 Ok(text) => visitor.visit_borrowed_str(text),
                 Err(_) => visitor.visit_borrowed_bytes(bytes),
             },
-            token @ (Token::Integer(_) | Token::Big { .. }) => self.integer(&token, visitor),
-            token @ (Token::Map(_) | Token::Record { .. }) => self.pairs(&token, visitor),
-            Token::Tuple(items) => self.sequence(Items::Terms(items), visitor),
+            token @ (Token::Integer(_) | Token::Big { .. }) => self.visit_integer(&token, visitor),
+            token @ (Token::Map(_) | Token::Record { .. }) => self.visit_pairs(&token, visitor),
+            Token::Tuple(items) => self.visit_items(Items::Terms(items), visitor),
             token @ (Token::Text(_) | Token::Nil | Token::List(_)) => {
-                self.items(token, None, visitor)
+                self.visit_list(token, None, visitor)
             }
-            _ => self.wrong("plain data (use `peer::erlang::Term` to accept any term)"),
+            _ => self.mismatch("plain data (use `peer::erlang::Term` to accept any term)"),
         }
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self.next()? {
+        match self.next_token()? {
             Token::Atom(atom) if atom == "true" => visitor.visit_bool(true),
             Token::Atom(atom) if atom == "false" => visitor.visit_bool(false),
-            _ => self.wrong("`true` or `false`"),
+            _ => self.mismatch("`true` or `false`"),
         }
-    }
-
-    fn deserialize_u128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        if let Some(number) = self.reader.small_integer() {
-            return visitor.visit_i64(number);
-        }
-        let token = self.next()?;
-        self.integer(&token, visitor)
     }
 
     /// Rejects a float outside the range of `f32`, which serde would turn into infinity.
     fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        if matches!(self.next()?, Token::Float(number) if (number as f32).is_infinite()) {
-            return self.wrong("a float in the range of `f32`");
+        let token = self.next_token()?;
+        if matches!(token, Token::Float(number) if (number as f32).is_infinite()) {
+            return self.mismatch("a float in the range of `f32`");
         }
-        self.back();
+
+        self.unread_token();
         self.deserialize_f64(visitor)
     }
 
     fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self.next()? {
+        match self.next_token()? {
             Token::Float(number) => visitor.visit_f64(number),
             Token::Integer(number) => visitor.visit_i64(number),
-            _ => self.wrong("a float"),
+            _ => self.mismatch("a float"),
         }
     }
 
     fn deserialize_char<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self.next()? {
-            Token::Integer(number) => match u32::try_from(number).ok().and_then(char::from_u32) {
+        match self.next_token()? {
+            Token::Integer(code) => match char_from_code(code) {
                 Some(char) => visitor.visit_char(char),
-                None => self.wrong("a character"),
+                None => self.mismatch("a character"),
             },
             _ => {
-                self.back();
+                self.unread_token();
                 self.deserialize_str(visitor)
             }
         }
@@ -238,55 +273,64 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
     /// Rejects the atoms `true`, `false`, `undefined` and `nil`, because Erlang functions return
     /// them in place of a string.
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        if let Token::Atom(atom) = self.next()?
+        if let Token::Atom(atom) = self.next_token()?
             && (is_none(&atom) || atom == "true" || atom == "false")
         {
-            return self.wrong("a text");
+            return self.mismatch("a text");
         }
-        self.back();
+
+        self.unread_token();
         match self.reader.text()? {
             Some(Cow::Borrowed(text)) => visitor.visit_borrowed_str(text),
             Some(Cow::Owned(text)) => visitor.visit_string(text),
-            None => self.wrong("a text"),
+            None => self.mismatch("a text"),
         }
     }
 
     /// Reads a struct key. A key that is not text is converted to its printed form, so that serde
     /// treats it as an unknown field.
     fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        let all = self.reader.clone();
+        let start = self.reader.clone();
         if let Some(text) = self.reader.text()? {
             return visitor.visit_str(&text);
         }
-        self.reader = all;
-        visitor.visit_str(&shown(self.reader.skip()?))
+
+        self.reader = start;
+        let key = self.reader.skip()?;
+        visitor.visit_str(&format_for_error(key))
     }
 
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self.next()? {
+        match self.next_token()? {
             Token::Binary(bytes) | Token::Text(bytes) => visitor.visit_borrowed_bytes(bytes),
             Token::Nil => visitor.visit_borrowed_bytes(&[]),
-            _ => self.wrong("a binary"),
+            _ => self.mismatch("a binary"),
         }
     }
 
+    /// Reads `Some` from a bare value, or from `{some, Value}`.
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self.next()? {
+        match self.next_token()? {
             Token::Atom(atom) if is_none(&atom) => return visitor.visit_none(),
-            Token::Tuple(2) if self.reader.atom().is_ok_and(|atom| atom == "some") => {}
-            _ => self.back(),
+            Token::Tuple(2) => {
+                let is_wrapper = self.read_atom_that(|atom| atom == "some");
+                if !is_wrapper {
+                    self.unread_token();
+                }
+            }
+            _ => self.unread_token(),
         }
         visitor.visit_some(self)
     }
 
     fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self.next()? {
-            Token::Atom(atom) if atom == "ok" || is_none(&atom) || self.is_result => {
+        match self.next_token()? {
+            Token::Atom(atom) if atom == "ok" || is_none(&atom) || self.is_bare_result => {
                 visitor.visit_unit()
             }
             // `[]` (an empty argument list) and `{}` also count as `()`.
             Token::Nil | Token::Tuple(0) => visitor.visit_unit(),
-            _ => self.wrong("`ok`"),
+            _ => self.mismatch("`ok`"),
         }
     }
 
@@ -295,9 +339,9 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
         name: &'static str,
         visitor: V,
     ) -> Result<V::Value> {
-        match self.next()? {
-            Token::Atom(atom) if snake(name).eq(atom.chars()) => visitor.visit_unit(),
-            _ => self.wrong(&format!("`{}`", snake(name).collect::<String>())),
+        match self.next_token()? {
+            Token::Atom(atom) if to_snake_case(name).eq(atom.chars()) => visitor.visit_unit(),
+            _ => self.mismatch(&format!("`{}`", to_snake_case(name).collect::<String>())),
         }
     }
 
@@ -310,24 +354,24 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
             TERM => {
                 visitor.visit_newtype_struct(BorrowedBytesDeserializer::new(self.reader.skip()?))
             }
-            ATOM => match self.next()? {
+            ATOM => match self.next_token()? {
                 Token::Atom(atom) => visitor.visit_newtype_struct(atom.into_deserializer()),
-                _ => self.wrong("an atom"),
+                _ => self.mismatch("an atom"),
             },
             _ => visitor.visit_newtype_struct(self),
         }
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self.next()? {
+        match self.next_token()? {
             Token::Binary(bytes) if byte_vec::is_visitor::<V>() => byte_vec::visit::<V, _>(bytes),
-            token => self.items(token, None, visitor),
+            token => self.visit_list(token, None, visitor),
         }
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value> {
-        let token = self.next()?;
-        self.items(token, Some(length), visitor)
+        let token = self.next_token()?;
+        self.visit_list(token, Some(length), visitor)
     }
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(
@@ -340,8 +384,8 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        let token = self.next()?;
-        self.pairs(&token, visitor)
+        let token = self.next_token()?;
+        self.visit_pairs(&token, visitor)
     }
 
     /// Besides maps and lists of pairs, accepts an Erlang record: a tuple of the struct's name
@@ -352,13 +396,14 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value> {
-        let token = self.next()?;
-        if token == Token::Tuple(fields.len() + 1)
-            && self.reader.atom().is_ok_and(|atom| is_name(name, &atom))
-        {
-            return self.sequence(Items::Terms(fields.len()), visitor);
+        let token = self.next_token()?;
+        if token == Token::Tuple(fields.len() + 1) {
+            let is_record = self.read_atom_that(|atom| atom_matches_name(atom, name));
+            if is_record {
+                return self.visit_items(Items::Terms(fields.len()), visitor);
+            }
         }
-        self.pairs(&token, visitor)
+        self.visit_pairs(&token, visitor)
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -367,30 +412,33 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value> {
-        let items = match self.next()? {
+        let field_count = match self.next_token()? {
             Token::Tuple(items @ 1..) => items - 1,
             _ => {
-                self.back();
+                self.unread_token();
                 0
             }
         };
-        let all = self.last.clone();
+        let start = self.before_token.clone();
         let Some(atom) = self.reader.text()? else {
-            return Deserializer::new(all).wrong("an atom or a tuple");
+            return self.mismatch("an atom or a tuple");
         };
+
         let is_result = name == "Result";
-        let variant = match &*atom {
-            "error" if is_result => Cow::Borrowed("Err"),
-            _ => variants
-                .iter()
-                .find(|name| is_name(name, &atom))
-                .map_or(atom, |name| Cow::Borrowed(*name)),
+        let known_variant = if is_result && atom == "error" {
+            Some("Err")
+        } else {
+            let mut variants = variants.iter().copied();
+            variants.find(|variant| atom_matches_name(&atom, variant))
         };
+        // Pass an unknown atom on unchanged, so that serde's error can name it.
+        let variant_name = known_variant.map_or(atom, Cow::Borrowed);
+
         visitor.visit_enum(Variant {
-            of: self,
-            all,
-            items,
-            variant,
+            deserializer: self,
+            start,
+            field_count,
+            name: variant_name,
             is_result,
         })
     }
@@ -401,12 +449,13 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
     }
 }
 
-struct Sequence<'a, 'de> {
-    of: &'a mut Deserializer<'de>,
+/// Hands the items of a sequence to a visitor.
+struct ItemAccess<'a, 'de> {
+    deserializer: &'a mut Deserializer<'de>,
     items: &'a mut Items<'de>,
 }
 
-impl<'de> SeqAccess<'de> for Sequence<'_, 'de> {
+impl<'de> SeqAccess<'de> for ItemAccess<'_, 'de> {
     type Error = InvalidTerm;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
@@ -414,41 +463,32 @@ impl<'de> SeqAccess<'de> for Sequence<'_, 'de> {
             Items::Terms(0) | Items::Bytes([]) => Ok(None),
             Items::Terms(left) => {
                 *left -= 1;
-                seed.deserialize(&mut *self.of).map(Some)
+                seed.deserialize(&mut *self.deserializer).map(Some)
             }
             Items::Bytes([byte, rest @ ..]) => {
-                let byte = Reader::new(&BYTES[usize::from(*byte)]);
+                // The byte has no tag of its own, so read it from an equal integer term.
+                let term = Reader::new(&BYTE_TERMS[usize::from(*byte)]);
                 *self.items = Items::Bytes(rest);
-                seed.deserialize(&mut Deserializer::new(byte)).map(Some)
+                seed.deserialize(&mut Deserializer::new(term)).map(Some)
             }
         }
     }
 
     fn size_hint(&self) -> Option<usize> {
-        Some(self.items.left())
+        Some(self.items.len())
     }
 }
 
 /// The remaining items of a sequence that is being deserialized.
 enum Items<'a> {
+    /// This many terms follow in the input.
     Terms(usize),
+    /// The bytes of a string or a binary, each of which is an item.
     Bytes(&'a [u8]),
 }
 
-impl<'a> Items<'a> {
-    /// Returns the items of a list, a string or a binary. A tuple is accepted only if the target
-    /// type has a fixed length (`is_fixed`).
-    fn of(token: &Token<'a>, is_fixed: bool) -> Option<Self> {
-        match *token {
-            Token::Tuple(items) if is_fixed => Some(Self::Terms(items)),
-            Token::List(items) => Some(Self::Terms(items)),
-            Token::Nil => Some(Self::Terms(0)),
-            Token::Text(bytes) | Token::Binary(bytes) => Some(Self::Bytes(bytes)),
-            _ => None,
-        }
-    }
-
-    fn left(&self) -> usize {
+impl Items<'_> {
+    fn len(&self) -> usize {
         match self {
             Self::Terms(left) => *left,
             Self::Bytes(bytes) => bytes.len(),
@@ -456,18 +496,26 @@ impl<'a> Items<'a> {
     }
 }
 
-/// The pairs of a map, or of a list of pairs.
+/// The kind of term from which key-value pairs are read.
+enum PairSource<'de> {
+    /// Keys and values alternate.
+    Map,
+    /// Each item is a tuple of a key and a value, or a bare atom.
+    List,
+    /// The encoding of a native record lists all field names before the first value.
+    Record { field_names: Reader<'de> },
+}
+
+/// Hands key-value pairs to a visitor.
 struct PairAccess<'a, 'de> {
-    of: &'a mut Deserializer<'de>,
+    deserializer: &'a mut Deserializer<'de>,
+    source: PairSource<'de>,
+    /// The number of keys that have not been read yet.
     left: usize,
-    is_map: bool,
     /// Whether the current key is a bare atom without a value. For example, the atom `binary` in an
     /// option list is short for `{binary, true}`.
     is_flag: bool,
-    /// A reader for the field names of a native record. The encoding lists all field names before
-    /// the first value.
-    field_names: Option<Reader<'de>>,
-    /// The encoded current key, for error messages.
+    /// Bytes that begin with the encoded current key, for error messages.
     key: &'de [u8],
 }
 
@@ -479,33 +527,35 @@ impl<'de> MapAccess<'de> for &mut PairAccess<'_, 'de> {
             return Ok(None);
         }
         self.left -= 1;
-        if let Some(names) = &mut self.field_names {
-            self.key = names.skip()?;
-            return seed
-                .deserialize(&mut Deserializer::new(Reader::new(self.key)))
-                .map(Some);
-        }
-        self.is_flag = false;
-        if !self.is_map {
-            match self.of.next()? {
-                Token::Tuple(2) => {}
+
+        match &mut self.source {
+            PairSource::Map => {}
+            PairSource::List => match self.deserializer.next_token()? {
+                Token::Tuple(2) => self.is_flag = false,
                 Token::Atom(_) => {
-                    self.of.back();
+                    self.deserializer.unread_token();
                     self.is_flag = true;
                 }
-                _ => return self.of.wrong("a pair"),
+                _ => return self.deserializer.mismatch("a pair"),
+            },
+            PairSource::Record { field_names } => {
+                self.key = field_names.skip()?;
+                let mut name = Deserializer::new(Reader::new(self.key));
+                return seed.deserialize(&mut name).map(Some);
             }
         }
-        self.key = self.of.reader.rest();
-        seed.deserialize(&mut *self.of).map(Some)
+
+        self.key = self.deserializer.reader.rest();
+        seed.deserialize(&mut *self.deserializer).map(Some)
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value> {
-        let value = match self.is_flag {
-            true => seed.deserialize(&mut Deserializer::new(Reader::new(TRUE))),
-            false => seed.deserialize(&mut *self.of),
+        let value = if self.is_flag {
+            seed.deserialize(&mut Deserializer::new(Reader::new(TRUE)))
+        } else {
+            seed.deserialize(&mut *self.deserializer)
         };
-        value.map_err(|error| error.within(self.key))
+        value.map_err(|error| error.in_field(self.key))
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -515,13 +565,21 @@ impl<'de> MapAccess<'de> for &mut PairAccess<'_, 'de> {
 
 /// An enum variant, encoded as an atom or as a tuple that begins with an atom.
 struct Variant<'a, 'de> {
-    of: &'a mut Deserializer<'de>,
+    deserializer: &'a mut Deserializer<'de>,
     /// A reader positioned at the start of the variant's whole term.
-    all: Reader<'de>,
+    start: Reader<'de>,
     /// The number of tuple items after the variant's atom.
-    items: usize,
-    variant: Cow<'de, str>,
+    field_count: usize,
+    name: Cow<'de, str>,
+    /// Whether the enum is `Result`.
     is_result: bool,
+}
+
+impl Variant<'_, '_> {
+    /// Returns a type mismatch error for the variant's whole term.
+    fn mismatch<T>(self, expected: &str) -> Result<T> {
+        Deserializer::new(self.start).mismatch(expected)
+    }
 }
 
 impl<'de> EnumAccess<'de> for Variant<'_, 'de> {
@@ -529,7 +587,7 @@ impl<'de> EnumAccess<'de> for Variant<'_, 'de> {
     type Variant = Self;
 
     fn variant_seed<V: DeserializeSeed<'de>>(mut self, seed: V) -> Result<(V::Value, Self)> {
-        let name = std::mem::take(&mut self.variant).into_deserializer();
+        let name = std::mem::take(&mut self.name).into_deserializer();
         seed.deserialize(name).map(|variant| (variant, self))
     }
 }
@@ -538,30 +596,31 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
     type Error = InvalidTerm;
 
     fn unit_variant(self) -> Result<()> {
-        if self.items == 0 {
+        if self.field_count == 0 {
             Ok(())
         } else {
-            Deserializer::new(self.all).wrong("an atom")
+            self.mismatch("an atom")
         }
     }
 
     fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value> {
-        let mut all = Deserializer::new(self.all);
-        match self.items {
-            1 => seed.deserialize(self.of),
+        match self.field_count {
+            1 => seed.deserialize(self.deserializer),
+            // A bare `ok` or `error` has no payload, so the atom itself is read as the payload.
             0 if self.is_result => {
-                all.is_result = true;
-                seed.deserialize(&mut all)
+                let mut atom = Deserializer::new(self.start);
+                atom.is_bare_result = true;
+                seed.deserialize(&mut atom)
             }
-            _ => all.wrong("a tuple of two items"),
+            _ => self.mismatch("a tuple of two items"),
         }
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value> {
-        if self.items != length {
-            return Deserializer::new(self.all).wrong(&format!("an atom and {length} items"));
+        if self.field_count != length {
+            return self.mismatch(&format!("an atom and {length} items"));
         }
-        self.of.sequence(Items::Terms(length), visitor)
+        self.deserializer.visit_items(Items::Terms(length), visitor)
     }
 
     fn struct_variant<V: Visitor<'de>>(
@@ -569,10 +628,10 @@ impl<'de> VariantAccess<'de> for Variant<'_, 'de> {
         _: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value> {
-        if self.items != 1 {
-            return Deserializer::new(self.all).wrong("an atom and a map");
+        if self.field_count != 1 {
+            return self.mismatch("an atom and a map");
         }
-        let token = self.of.next()?;
-        self.of.pairs(&token, visitor)
+        let token = self.deserializer.next_token()?;
+        self.deserializer.visit_pairs(&token, visitor)
     }
 }

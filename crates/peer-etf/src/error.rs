@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::display::shown;
+use super::display::format_for_error;
 use super::reader::{Problem, Reader};
 
 /// The error returned when a value cannot be converted to an Erlang term, or a term cannot be
@@ -21,6 +21,7 @@ pub struct InvalidTerm(Box<Why>);
 struct Why {
     /// The path of field names that leads to the invalid value, innermost first.
     fields: Vec<String>,
+    /// The description of the error.
     what: String,
 }
 
@@ -33,12 +34,12 @@ impl InvalidTerm {
     }
 
     /// Records that the error occurred inside the field with this encoded key.
-    pub(super) fn within(mut self, key: &[u8]) -> Self {
-        self.0.fields.push(
-            Reader::new(key)
-                .atom()
-                .map_or_else(|_| shown(key), |name| name.into_owned()),
-        );
+    pub(super) fn in_field(mut self, key: &[u8]) -> Self {
+        let field = match Reader::new(key).atom() {
+            Ok(name) => name.into_owned(),
+            Err(_) => format_for_error(key),
+        };
+        self.0.fields.push(field);
         self
     }
 }

@@ -1,6 +1,18 @@
 //! Erlang's external term format (ETF), the binary format in which Erlang nodes exchange data. This
 //! crate is part of the `peer` library.
 //!
+//! A term begins with a tag byte, and a container states the number of its parts before them. This
+//! is the encoding of `{ok, [7]}`:
+//!
+//! ```text
+//! 131              the version byte, which only a top-level term has
+//! 104 2            a tuple of two items
+//!   119 2 'o' 'k'    the atom `ok`
+//!   108 0 0 0 1      a list of one item
+//!     97 7             the integer 7
+//!     106              the tail of the list, which is the empty list
+//! ```
+//!
 //! [`Term`] holds any term. [`append`] and [`decode`] convert between serde values and bytes
 //! without building a `Term`. The page `docs/src/erlang/data.md` says which term each Rust value
 //! becomes.
@@ -18,6 +30,7 @@ use peer_base::util::buffers;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+mod big_integer;
 mod de;
 mod display;
 mod error;
@@ -34,10 +47,10 @@ pub mod writer;
 pub use error::InvalidTerm;
 pub use value::{Atom, Charlist, NoneAsNil, Pairs, Pid, Reference, Term};
 
-use reader::{DEPTH_OF_VALUES, LONGEST_ATOM, Problem, Reader, Token};
+use reader::{MAX_ATOM_LENGTH, MAX_VALUE_DEPTH, Problem, Reader, Token};
 
 /// The maximum size of a compressed term after decompression, in bytes.
-const LARGEST: usize = 64 << 20;
+const MAX_DECOMPRESSED_SIZE: usize = 64 << 20;
 
 impl Term {
     /// Converts a serde value to a term.
@@ -47,7 +60,7 @@ impl Term {
     /// characters.
     pub fn new<T: Serialize + ?Sized>(value: &T) -> Result<Self, InvalidTerm> {
         let mut bytes = Vec::new();
-        ser::Serializer::new(&mut bytes).add(value)?;
+        ser::Serializer::new(&mut bytes).write(value)?;
         Ok(Self::decode(&bytes)?)
     }
 
@@ -77,7 +90,8 @@ impl Term {
     /// ```
     #[doc(alias = "binary_to_term")]
     pub fn from_binary(bytes: &[u8]) -> Result<Self, InvalidTerm> {
-        Ok(Self::decode(&plain(bytes)?)?)
+        let payload = unpack(bytes)?;
+        Ok(Self::decode(&payload)?)
     }
 
     /// Encodes the term as the bytes that Erlang's `binary_to_term` reads.
@@ -87,9 +101,7 @@ impl Term {
         self.append(&mut bytes);
         bytes
     }
-}
 
-impl Term {
     /// Returns the text of a term that Erlang can print: a binary, or a list of characters,
     /// binaries and nested lists.
     #[doc(hidden)]
@@ -104,9 +116,11 @@ impl Term {
 /// binaries and nested lists. The lists may be nested deeper than a [`Term`] allows.
 pub fn characters(chars: &[u8]) -> Option<String> {
     let mut reader = Reader::new(chars);
-    let (mut text, mut left) = (String::new(), 1);
-    while left > 0 {
-        left -= 1;
+    let mut text = String::new();
+
+    let mut unread_terms = 1;
+    while unread_terms > 0 {
+        unread_terms -= 1;
         match reader.next().ok()? {
             // Try UTF-8 first, even if the I/O request declares another encoding. `file:write/2`
             // sends UTF-8 but declares it as `latin1`.
@@ -117,8 +131,9 @@ pub fn characters(chars: &[u8]) -> Option<String> {
                 }
             }
             Token::Text(bytes) => text.extend(bytes.iter().map(|byte| char::from(*byte))),
-            Token::Integer(char) => text.push(char::from_u32(u32::try_from(char).ok()?)?),
-            Token::List(items) => left += items + 1,
+            Token::Integer(code) => text.push(reader::char_from_code(code)?),
+            // The items of a list are followed by its tail.
+            Token::List(items) => unread_terms += items + 1,
             Token::Nil => {}
             _ => return None,
         }
@@ -127,21 +142,9 @@ pub fn characters(chars: &[u8]) -> Option<String> {
 }
 
 /// Strips the version byte from an encoded term, and decompresses the term if necessary.
-fn plain(bytes: &[u8]) -> Result<Cow<'_, [u8]>, InvalidTerm> {
+fn unpack(bytes: &[u8]) -> Result<Cow<'_, [u8]>, InvalidTerm> {
     match bytes {
-        [tag::VERSION, tag::COMPRESSED, rest @ ..] => {
-            let (length, rest) = rest.split_first_chunk().ok_or(Problem::Short)?;
-            let length = u32::from_be_bytes(*length) as usize;
-            if length > LARGEST {
-                return Err(InvalidTerm::new(format_args!(
-                    "the term has {length} bytes, more than {LARGEST}"
-                )));
-            }
-            let plain = miniz_oxide::inflate::decompress_to_vec_zlib_with_limit(rest, length);
-            plain.map(Cow::Owned).map_err(|error| {
-                InvalidTerm::new(format_args!("cannot decompress the term: {error}"))
-            })
-        }
+        [tag::VERSION, tag::COMPRESSED, rest @ ..] => decompress(rest).map(Cow::Owned),
         [tag::VERSION, rest @ ..] => Ok(Cow::Borrowed(rest)),
         _ => Err(InvalidTerm::new(
             "the bytes do not begin with 131, the version byte of Erlang terms",
@@ -149,12 +152,28 @@ fn plain(bytes: &[u8]) -> Result<Cow<'_, [u8]>, InvalidTerm> {
     }
 }
 
+/// Decompresses a term, which is given as its uncompressed length followed by zlib data.
+fn decompress(bytes: &[u8]) -> Result<Vec<u8>, InvalidTerm> {
+    let (length, compressed) = bytes.split_first_chunk().ok_or(Problem::Short)?;
+    let length = u32::from_be_bytes(*length) as usize;
+    if length > MAX_DECOMPRESSED_SIZE {
+        return Err(InvalidTerm::new(format_args!(
+            "the term has {length} bytes, more than {MAX_DECOMPRESSED_SIZE}"
+        )));
+    }
+
+    miniz_oxide::inflate::decompress_to_vec_zlib_with_limit(compressed, length)
+        .map_err(|error| InvalidTerm::new(format_args!("cannot decompress the term: {error}")))
+}
+
 /// Appends a serde value as a term without the version byte. On error, `out` is unchanged.
 pub fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), InvalidTerm> {
-    let before = out.len();
-    ser::Serializer::new(out)
-        .add_checked(value)
-        .inspect_err(|_| out.truncate(before))
+    let original_length = out.len();
+    let result = ser::Serializer::new(out).write_with_unique_keys(value);
+    if result.is_err() {
+        out.truncate(original_length);
+    }
+    result
 }
 
 /// Like [`append`], but also encodes an empty `Vec<u8>` as a binary instead of an empty list.
@@ -179,6 +198,7 @@ pub fn append_arguments<T: Serialize + ?Sized>(
 ) -> Result<(), InvalidTerm> {
     let mut term = Vec::new();
     append(arguments, &mut term)?;
+
     let mut reader = Reader::new(&term);
     match reader.next() {
         Ok(Token::Tuple(items @ 1..)) => {
@@ -187,6 +207,7 @@ pub fn append_arguments<T: Serialize + ?Sized>(
             writer::nil(out);
         }
         Ok(Token::List(_) | Token::Nil) => out.extend_from_slice(&term),
+        // This is the encoding of `()`.
         Ok(Token::Atom(atom)) if atom == "ok" => writer::nil(out),
         _ => {
             return Err(InvalidTerm::new(
@@ -194,6 +215,7 @@ pub fn append_arguments<T: Serialize + ?Sized>(
             ));
         }
     }
+
     buffers::recycle(term);
     Ok(())
 }
@@ -201,19 +223,19 @@ pub fn append_arguments<T: Serialize + ?Sized>(
 /// Returns an error message if `name` is too long for an atom.
 pub fn too_long(name: &str) -> Option<String> {
     let length = name.chars().count();
-    (length > LONGEST_ATOM)
-        .then(|| format!("a name has {length} characters, and Erlang allows {LONGEST_ATOM}"))
+    (length > MAX_ATOM_LENGTH)
+        .then(|| format!("a name has {length} characters, and Erlang allows {MAX_ATOM_LENGTH}"))
 }
 
 /// Returns the atom name of a module. An Elixir module name gets the prefix `Elixir.`, which Elixir
 /// users do not write.
 pub fn module(name: &str) -> Cow<'_, str> {
-    let is_alias = name.starts_with(char::is_uppercase)
+    let is_elixir_alias = name.starts_with(char::is_uppercase)
         && !name.starts_with("Elixir.")
         && name
             .chars()
             .all(|char| char.is_alphanumeric() || matches!(char, '.' | '_'));
-    if is_alias {
+    if is_elixir_alias {
         Cow::Owned(format!("Elixir.{name}"))
     } else {
         Cow::Borrowed(name)
@@ -222,8 +244,6 @@ pub fn module(name: &str) -> Cow<'_, str> {
 
 /// Decodes a serde value from a term without the version byte.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, InvalidTerm> {
-    T::deserialize(&mut de::Deserializer::new(Reader::whole(
-        bytes,
-        DEPTH_OF_VALUES,
-    )?))
+    let reader = Reader::validated(bytes, MAX_VALUE_DEPTH)?;
+    T::deserialize(&mut de::Deserializer::new(reader))
 }

@@ -11,24 +11,29 @@ pub(super) const TERM: &str = "peer::erlang::Term";
 
 /// Returns the atom for a variant or struct name: the name in `snake_case`, as serde's `rename_all`
 /// writes it. Only `CamelCase` names are converted, so `GET` and `Elixir.Shape` stay unchanged.
-pub(super) fn snake(name: &str) -> impl Iterator<Item = char> {
+pub(super) fn to_snake_case(name: &str) -> impl Iterator<Item = char> {
     let capitals = name.chars().filter(|char| char.is_uppercase()).count();
-    let is_camel = name.chars().all(char::is_alphanumeric)
+    let is_camel_case = name.chars().all(char::is_alphanumeric)
         && (capitals == 1 || name.contains(char::is_lowercase));
-    name.char_indices().flat_map(move |(at, char)| {
-        let is_word = is_camel && char.is_uppercase();
-        let char = if is_word {
-            char.to_ascii_lowercase()
-        } else {
-            char
-        };
-        (is_word && at > 0).then_some('_').into_iter().chain([char])
-    })
+
+    // Each character becomes one or two, without an allocation.
+    name.char_indices()
+        .flat_map(move |(index, char)| {
+            let starts_word = is_camel_case && char.is_uppercase();
+            if !starts_word {
+                [None, Some(char)]
+            } else if index == 0 {
+                [None, Some(char.to_ascii_lowercase())]
+            } else {
+                [Some('_'), Some(char.to_ascii_lowercase())]
+            }
+        })
+        .flatten()
 }
 
 /// Whether an atom stands for this name of a struct or a variant.
-pub(super) fn is_name(name: &str, atom: &str) -> bool {
-    name == atom || snake(name).eq(atom.chars())
+pub(super) fn atom_matches_name(atom: &str, name: &str) -> bool {
+    name == atom || to_snake_case(name).eq(atom.chars())
 }
 
 /// Whether an atom represents `None`: `undefined` in Erlang, or `nil` in Elixir.
@@ -38,7 +43,7 @@ pub(super) fn is_none(atom: &str) -> bool {
 
 /// Whether an encoded value must be wrapped as `{some, Value}`. This is needed if the bare value
 /// looks like `None`, or itself has the form `{some, _}`.
-pub(super) fn needs_some(term: &[u8]) -> bool {
+pub(super) fn needs_some_wrapper(term: &[u8]) -> bool {
     let mut reader = Reader::new(term);
     match reader.next() {
         Ok(Token::Atom(atom)) => is_none(&atom),

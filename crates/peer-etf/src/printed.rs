@@ -1,5 +1,14 @@
 //! Parses the print requests of Erlang processes. See "The Erlang I/O Protocol" in the OTP
 //! documentation.
+//!
+//! A request has one of four forms:
+//!
+//! ```text
+//! {put_chars, Text}
+//! {put_chars, Encoding, Text}
+//! {put_chars, Module, Function, Arguments}
+//! {put_chars, Encoding, Module, Function, Arguments}
+//! ```
 
 use super::reader::Reader;
 
@@ -28,17 +37,17 @@ impl<'a> Printed<'a> {
         if parts.atom().ok()? != "put_chars" {
             return None;
         }
-        if matches!(count, 3 | 5) {
-            // Skip the character encoding.
+
+        let has_encoding = matches!(count, 3 | 5);
+        if has_encoding {
             parts.skip().ok()?;
         }
+
         match count {
             2 | 3 => Some(Self::Text(parts.rest())),
             4 | 5 => {
-                let (module, function) = (
-                    parts.atom().ok()?.into_owned(),
-                    parts.atom().ok()?.into_owned(),
-                );
+                let module = parts.atom().ok()?.into_owned();
+                let function = parts.atom().ok()?.into_owned();
                 Some(Self::Result {
                     module,
                     function,

@@ -1,22 +1,35 @@
 //! Reads encoded terms token by token, without copying.
 //!
+//! A token is a whole term if that term has no parts, and otherwise only its header. So `{ok, [7]}`
+//! is read as:
+//!
+//! ```text
+//! Tuple(2)   Atom("ok")   List(1)   Integer(7)   Nil
+//! ```
+//!
 //! Every length in a token is checked against the remaining input, so a caller can safely allocate
 //! for that length.
 
 use std::borrow::Cow;
 
-use super::tag;
+use super::{big_integer, tag};
 
 /// The maximum nesting depth of a term. Once a term has been checked against this limit, recursive
 /// code needs no further depth check.
-pub(super) const DEPTH: usize = 512;
+pub(super) const MAX_TERM_DEPTH: usize = 512;
 
 /// The maximum nesting depth of a term that is deserialized into a Rust value. In an unoptimised
 /// build, each level needs several KiB of stack.
-pub(super) const DEPTH_OF_VALUES: usize = 128;
+pub(super) const MAX_VALUE_DEPTH: usize = 128;
 
 /// The longest name of an atom, in characters.
-pub(super) const LONGEST_ATOM: usize = 255;
+pub(super) const MAX_ATOM_LENGTH: usize = 255;
+
+/// The size of a float in the old format, which is decimal text that is padded with zero bytes.
+const TEXT_FLOAT_SIZE: usize = 31;
+
+/// The size of each number of a reference.
+const REFERENCE_NUMBER_SIZE: usize = 4;
 
 /// The reason why some bytes cannot be decoded as a term.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -32,7 +45,7 @@ pub enum Problem {
     Deep(usize),
     /// An atom is too long, or is not valid UTF-8.
     #[error(
-        "the term contains an atom that is not UTF-8, or has more than {LONGEST_ATOM} characters"
+        "the term contains an atom that is not UTF-8, or has more than {MAX_ATOM_LENGTH} characters"
     )]
     Atom,
     /// A float is malformed or not finite.
@@ -123,7 +136,8 @@ pub enum Token<'a> {
 }
 
 impl Token<'_> {
-    fn parts(&self) -> usize {
+    /// Returns the number of terms that follow this token as its direct parts.
+    fn part_count(&self) -> usize {
         match self {
             Self::List(items) => items + 1,
             Self::Tuple(items) | Self::Record { fields: items, .. } => *items,
@@ -143,11 +157,11 @@ impl<'a> Reader<'a> {
         Self(bytes)
     }
 
-    /// Creates a reader after checking that `bytes` is exactly one term, nested at most `depth`
-    /// levels deep.
-    pub(super) fn whole(bytes: &'a [u8], depth: usize) -> Result<Self, Problem> {
+    /// Creates a reader after checking that `bytes` is exactly one term, nested at most
+    /// `max_depth` levels deep.
+    pub(super) fn validated(bytes: &'a [u8], max_depth: usize) -> Result<Self, Problem> {
         let mut reader = Self::new(bytes);
-        reader.check_depth(depth)?;
+        reader.skip_with_depth_limit(max_depth)?;
         reader.end()?;
         Ok(Self::new(bytes))
     }
@@ -182,34 +196,43 @@ impl<'a> Reader<'a> {
         self.array().map(|[byte]| byte)
     }
 
-    fn u16(&mut self) -> Result<usize, Problem> {
-        self.array().map(|bytes| u16::from_be_bytes(bytes).into())
-    }
-
     fn u32(&mut self) -> Result<u32, Problem> {
         self.array().map(u32::from_be_bytes)
     }
 
-    fn length(&mut self) -> Result<usize, Problem> {
+    fn u8_length(&mut self) -> Result<usize, Problem> {
+        self.u8().map(usize::from)
+    }
+
+    fn u16_length(&mut self) -> Result<usize, Problem> {
+        self.array().map(|bytes| u16::from_be_bytes(bytes).into())
+    }
+
+    fn u32_length(&mut self) -> Result<usize, Problem> {
         Ok(self.u32()? as usize)
     }
 
-    /// Checks that the remaining input is long enough for `parts` elements of at least `each`
-    /// bytes. Returns `parts`.
-    fn count(&self, parts: usize, each: usize) -> Result<usize, Problem> {
-        if parts.saturating_mul(each) <= self.0.len() {
-            Ok(parts)
+    /// Checks that the remaining input is long enough for `count` elements of at least `min_size`
+    /// bytes each.
+    fn check_room(&self, count: usize, min_size: usize) -> Result<(), Problem> {
+        if count.saturating_mul(min_size) <= self.0.len() {
+            Ok(())
         } else {
             Err(Problem::Short)
         }
+    }
+
+    /// Returns the bytes that have been read since `start` was the rest of the input.
+    fn bytes_since(&self, start: &'a [u8]) -> &'a [u8] {
+        &start[..start.len() - self.0.len()]
     }
 
     /// Reads an atom, and returns its name. Fails for any other term.
     pub fn atom(&mut self) -> Result<Cow<'a, str>, Problem> {
         let tag = self.u8()?;
         let length = match tag {
-            tag::SMALL_ATOM_UTF8 | tag::SMALL_ATOM => self.u8()?.into(),
-            tag::ATOM_UTF8 | tag::ATOM => self.u16()?,
+            tag::SMALL_ATOM_UTF8 | tag::SMALL_ATOM => self.u8_length()?,
+            tag::ATOM_UTF8 | tag::ATOM => self.u16_length()?,
             _ => return Err(Problem::Other("an atom")),
         };
         let name = self.take(length)?;
@@ -220,8 +243,11 @@ impl<'a> Reader<'a> {
             }
             _ => Cow::Borrowed(std::str::from_utf8(name).map_err(|_| Problem::Atom)?),
         };
-        let is_long = name.len() > LONGEST_ATOM && name.chars().nth(LONGEST_ATOM).is_some();
-        if is_long {
+
+        // A name has no more characters than bytes, so most names need not be counted.
+        let is_too_long =
+            name.len() > MAX_ATOM_LENGTH && name.chars().nth(MAX_ATOM_LENGTH).is_some();
+        if is_too_long {
             Err(Problem::Atom)
         } else {
             Ok(name)
@@ -234,136 +260,184 @@ impl<'a> Reader<'a> {
         reason = "the end of the input is an error here, unlike in an iterator"
     )]
     pub fn next(&mut self) -> Result<Token<'a>, Problem> {
-        let all = self.0;
+        let start = self.0;
         let tag = self.u8()?;
-        Ok(match tag {
+
+        let token = match tag {
             tag::SMALL_INTEGER => Token::Integer(self.u8()?.into()),
             tag::INTEGER => Token::Integer(i32::from_be_bytes(self.array()?).into()),
-            tag::SMALL_BIG | tag::LARGE_BIG => {
-                let length = if tag == tag::SMALL_BIG {
-                    self.u8()?.into()
-                } else {
-                    self.length()?
-                };
-                let is_negative = self.u8()? != 0;
-                big(is_negative, self.take(length)?)
+            tag::SMALL_BIG => {
+                let length = self.u8_length()?;
+                self.read_big_integer(length)?
             }
-            tag::NEW_FLOAT => Token::Float(finite(f64::from_be_bytes(self.array()?))?),
-            tag::FLOAT => {
-                let text = self.take(31)?;
-                let text = text.split(|byte| *byte == 0).next().unwrap_or_default();
-                let float = std::str::from_utf8(text)
-                    .ok()
-                    .and_then(|text| text.trim().parse().ok());
-                Token::Float(finite(float.ok_or(Problem::Float)?)?)
+            tag::LARGE_BIG => {
+                let length = self.u32_length()?;
+                self.read_big_integer(length)?
             }
+            tag::NEW_FLOAT => float_token(f64::from_be_bytes(self.array()?))?,
+            tag::FLOAT => float_token(self.read_text_float()?)?,
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::SMALL_ATOM | tag::ATOM => {
-                self.0 = all;
+                // `atom` reads the tag again.
+                self.0 = start;
                 Token::Atom(self.atom()?)
             }
             tag::BINARY => {
-                let length = self.length()?;
+                let length = self.u32_length()?;
                 Token::Binary(self.take(length)?)
             }
-            tag::BIT_BINARY => {
-                let length = self.length()?;
-                let bits = self.u8()?;
-                match (self.take(length)?, bits) {
-                    (bytes @ [], 0) | (bytes @ [_, ..], 8) => Token::Binary(bytes),
-                    (bytes @ [_, ..], 1..8) => Token::Bits(bytes, bits),
-                    _ => return Err(Problem::Bits),
-                }
-            }
+            tag::BIT_BINARY => self.read_bitstring()?,
             tag::NIL => Token::Nil,
             tag::STRING => {
-                let length = self.u16()?;
+                let length = self.u16_length()?;
                 Token::Text(self.take(length)?)
             }
             tag::LIST => {
-                let items = self.length()?;
-                Token::List(self.count(items, 1)?)
+                let items = self.u32_length()?;
+                self.check_room(items, 1)?;
+                Token::List(items)
             }
             tag::SMALL_TUPLE => {
-                let items = self.u8()?.into();
-                Token::Tuple(self.count(items, 1)?)
+                let items = self.u8_length()?;
+                self.check_room(items, 1)?;
+                Token::Tuple(items)
             }
             tag::LARGE_TUPLE => {
-                let items = self.length()?;
-                Token::Tuple(self.count(items, 1)?)
+                let items = self.u32_length()?;
+                self.check_room(items, 1)?;
+                Token::Tuple(items)
             }
             tag::MAP => {
-                let pairs = self.length()?;
-                Token::Map(self.count(pairs, 2)?)
+                let pairs = self.u32_length()?;
+                self.check_room(pairs, 2)?;
+                Token::Map(pairs)
             }
-            tag::RECORD => {
-                let (fields, is_exported, names) = (self.length()?, self.u8()? & 1 == 1, self.0);
-                for _ in 0..self.count(fields, 3)? + 2 {
-                    self.atom()?;
-                }
-                Token::Record {
-                    fields,
-                    is_exported,
-                    names: &names[..names.len() - self.0.len()],
-                }
-            }
+            tag::RECORD => self.read_record_header()?,
             tag::PID | tag::NEW_PID => Token::Pid {
                 node: self.atom()?,
                 id: self.u32()?,
                 serial: self.u32()?,
-                creation: self.creation(tag == tag::NEW_PID)?,
+                creation: self.read_creation(tag)?,
             },
-            tag::PORT | tag::NEW_PORT | tag::V4_PORT => {
-                let node = self.atom()?;
-                let id = if tag == tag::V4_PORT {
-                    u64::from_be_bytes(self.array()?)
-                } else {
-                    u64::from(self.u32()?)
-                };
-                Token::Port {
-                    node,
-                    id,
-                    creation: self.creation(tag != tag::PORT)?,
-                }
-            }
-            tag::REFERENCE => {
-                let (node, numbers) = (self.atom()?, self.take(4)?);
-                Token::Reference {
-                    node,
-                    creation: self.creation(false)?,
-                    numbers,
-                }
-            }
+            tag::PORT | tag::NEW_PORT => Token::Port {
+                node: self.atom()?,
+                id: self.u32()?.into(),
+                creation: self.read_creation(tag)?,
+            },
+            tag::V4_PORT => Token::Port {
+                node: self.atom()?,
+                id: u64::from_be_bytes(self.array()?),
+                creation: self.read_creation(tag)?,
+            },
+            tag::REFERENCE => Token::Reference {
+                node: self.atom()?,
+                numbers: self.take(REFERENCE_NUMBER_SIZE)?,
+                creation: self.read_creation(tag)?,
+            },
             tag::NEW_REFERENCE | tag::NEWER_REFERENCE => {
-                let count = self.u16()?;
-                let node = self.atom()?;
-                let creation = self.creation(tag == tag::NEWER_REFERENCE)?;
+                let count = self.u16_length()?;
                 Token::Reference {
-                    node,
-                    creation,
-                    numbers: self.take(count * 4)?,
+                    node: self.atom()?,
+                    creation: self.read_creation(tag)?,
+                    numbers: self.take(count * REFERENCE_NUMBER_SIZE)?,
                 }
             }
             tag::EXPORT => {
-                let (_module, _function) = (self.atom()?, self.atom()?);
-                let tag::SMALL_INTEGER = self.u8()? else {
-                    return Err(Problem::Other("a function"));
-                };
-                let _arity = self.u8()?;
-                Token::Function(&all[..all.len() - self.0.len()])
+                self.skip_exported_function()?;
+                Token::Function(self.bytes_since(start))
             }
             tag::NEW_FUNCTION => {
                 // The length includes the four bytes of the length field itself.
-                let length = self.length()?.checked_sub(4).ok_or(Problem::Short)?;
+                let length = self.u32_length()?.checked_sub(4).ok_or(Problem::Short)?;
                 self.take(length)?;
-                Token::Function(&all[..all.len() - self.0.len()])
+                Token::Function(self.bytes_since(start))
             }
             other => return Err(Problem::Tag(other)),
+        };
+        Ok(token)
+    }
+
+    /// Reads the sign and the digits of a big integer. Returns `Token::Integer` if the value fits
+    /// in an `i64`, and `Token::Big` otherwise.
+    fn read_big_integer(&mut self, digit_count: usize) -> Result<Token<'a>, Problem> {
+        let is_negative = self.u8()? != 0;
+        let digits = big_integer::significant_digits(self.take(digit_count)?);
+
+        if let Some(number) = big_integer::to_i128(is_negative, digits)
+            && let Ok(number) = i64::try_from(number)
+        {
+            return Ok(Token::Integer(number));
+        }
+        Ok(Token::Big {
+            is_negative,
+            digits,
         })
+    }
+
+    fn read_text_float(&mut self) -> Result<f64, Problem> {
+        let padded = self.take(TEXT_FLOAT_SIZE)?;
+        let text = padded.split(|byte| *byte == 0).next().unwrap_or_default();
+        let text = std::str::from_utf8(text).map_err(|_| Problem::Float)?;
+        text.trim().parse().map_err(|_| Problem::Float)
+    }
+
+    /// Reads a bitstring. Returns `Token::Binary` if it consists of whole bytes.
+    fn read_bitstring(&mut self) -> Result<Token<'a>, Problem> {
+        let length = self.u32_length()?;
+        let bits_in_last_byte = self.u8()?;
+        let bytes = self.take(length)?;
+
+        match bits_in_last_byte {
+            0 if bytes.is_empty() => Ok(Token::Binary(bytes)),
+            8 if !bytes.is_empty() => Ok(Token::Binary(bytes)),
+            1..8 if !bytes.is_empty() => Ok(Token::Bits(bytes, bits_in_last_byte)),
+            _ => Err(Problem::Bits),
+        }
+    }
+
+    /// Reads a native record up to the value of its first field.
+    fn read_record_header(&mut self) -> Result<Token<'a>, Problem> {
+        let fields = self.u32_length()?;
+        let flags = self.u8()?;
+        // A field needs at least two bytes for its name, and one for its value.
+        self.check_room(fields, 3)?;
+
+        let names_start = self.0;
+        let _module = self.atom()?;
+        let _record = self.atom()?;
+        for _ in 0..fields {
+            self.atom()?;
+        }
+
+        Ok(Token::Record {
+            fields,
+            is_exported: flags & 1 == 1,
+            names: self.bytes_since(names_start),
+        })
+    }
+
+    /// Reads the creation number of a node. The oldest formats have only one byte for it.
+    fn read_creation(&mut self, tag: u8) -> Result<u32, Problem> {
+        match tag {
+            tag::PID | tag::PORT | tag::REFERENCE | tag::NEW_REFERENCE => self.u8().map(u32::from),
+            _ => self.u32(),
+        }
+    }
+
+    fn skip_exported_function(&mut self) -> Result<(), Problem> {
+        let _module = self.atom()?;
+        let _function = self.atom()?;
+
+        let arity_tag = self.u8()?;
+        if arity_tag != tag::SMALL_INTEGER {
+            return Err(Problem::Other("a function"));
+        }
+        let _arity = self.u8()?;
+        Ok(())
     }
 
     /// Reads the next token if it is an integer of at most 32 bits. This is much faster than
     /// [`Reader::next`], which matters for long lists of integers.
-    pub(super) fn small_integer(&mut self) -> Option<i64> {
+    pub(super) fn take_small_integer(&mut self) -> Option<i64> {
         match self.0 {
             [tag::SMALL_INTEGER, byte, rest @ ..] => {
                 self.0 = rest;
@@ -377,93 +451,102 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The characters of the next term, if it is an atom, a binary or a string.
+    /// Reads the characters of the next term, if it is an atom, a UTF-8 binary or a string.
+    /// Otherwise returns `None`, and may leave the reader in the middle of that term.
     pub(super) fn text(&mut self) -> Result<Option<Cow<'a, str>>, Problem> {
         Ok(match self.next()? {
             Token::Atom(text) => Some(text),
             Token::Binary(bytes) => std::str::from_utf8(bytes).ok().map(Cow::Borrowed),
             Token::Text(bytes) => Some(bytes.iter().map(|byte| char::from(*byte)).collect()),
             Token::Nil => Some(Cow::Borrowed("")),
-            Token::List(items) => {
-                let mut text = String::new();
-                for _ in 0..items {
-                    let char = self
-                        .small_integer()
-                        .and_then(|char| u32::try_from(char).ok())
-                        .and_then(char::from_u32);
-                    let Some(char) = char else { return Ok(None) };
-                    text.push(char);
-                }
-                (self.next()? == Token::Nil).then_some(Cow::Owned(text))
-            }
+            Token::List(items) => self.read_list_of_characters(items)?.map(Cow::Owned),
             _ => None,
         })
     }
 
-    fn creation(&mut self, is_long: bool) -> Result<u32, Problem> {
-        if is_long {
-            self.u32()
-        } else {
-            self.u8().map(u32::from)
+    /// Reads the items and the tail of a list. Returns `None` unless it is a proper list of
+    /// characters.
+    fn read_list_of_characters(&mut self, items: usize) -> Result<Option<String>, Problem> {
+        let mut text = String::new();
+        for _ in 0..items {
+            match self.take_small_integer().and_then(char_from_code) {
+                Some(char) => text.push(char),
+                None => return Ok(None),
+            }
         }
+
+        let tail = self.next()?;
+        Ok((tail == Token::Nil).then_some(text))
     }
 
     /// Skips one whole term of any depth, and returns its bytes.
     pub fn skip(&mut self) -> Result<&'a [u8], Problem> {
-        let all = self.0;
-        let mut left = 1;
-        while left > 0 {
-            left -= 1;
-            if self.small_integer().is_none() {
-                left += self.next()?.parts();
-            }
+        let start = self.0;
+        let mut unread_terms = 1;
+        while unread_terms > 0 {
+            unread_terms -= 1;
+            unread_terms += self.skip_token()?;
         }
-        Ok(&all[..all.len() - self.0.len()])
+        Ok(self.bytes_since(start))
     }
 
-    /// Searches the maps in the remaining terms for a duplicate key, and returns the first one
-    /// found.
-    pub(super) fn repeated_key(mut self) -> Result<Option<&'a [u8]>, Problem> {
-        let mut keys = Vec::new();
-        while !self.0.is_empty() {
-            if self.small_integer().is_none()
-                && let Token::Map(pairs @ 2..) = self.next()?
-            {
-                let mut map = self.clone();
-                keys.clear();
-                for _ in 0..pairs {
-                    keys.push(map.skip()?);
-                    map.skip()?;
-                }
-                keys.sort_unstable();
-                if let Some(pair) = keys.windows(2).find(|pair| pair[0] == pair[1]) {
-                    return Ok(Some(pair[0]));
-                }
-            }
+    /// Skips one token, and returns the number of its parts.
+    fn skip_token(&mut self) -> Result<usize, Problem> {
+        match self.take_small_integer() {
+            Some(_) => Ok(0),
+            None => Ok(self.next()?.part_count()),
         }
-        Ok(None)
     }
 
-    fn check_depth(&mut self, depth: usize) -> Result<(), Problem> {
-        let mut open = vec![self.next()?.parts()];
-        while let Some(left) = open.last_mut() {
-            if *left == 0 {
-                open.pop();
+    /// Skips one whole term. Fails if it is nested more than `max_depth` levels deep.
+    fn skip_with_depth_limit(&mut self, max_depth: usize) -> Result<(), Problem> {
+        // For each container that has begun, outermost first: the number of its unread parts.
+        let mut open_containers = vec![self.next()?.part_count()];
+
+        while let Some(unread_parts) = open_containers.last_mut() {
+            if *unread_parts == 0 {
+                open_containers.pop();
                 continue;
             }
-            *left -= 1;
-            if self.small_integer().is_some() {
-                continue;
-            }
-            let parts = self.next()?.parts();
+            *unread_parts -= 1;
+
+            let parts = self.skip_token()?;
             if parts > 0 {
-                if open.len() >= depth {
-                    return Err(Problem::Deep(depth));
+                if open_containers.len() >= max_depth {
+                    return Err(Problem::Deep(max_depth));
                 }
-                open.push(parts);
+                open_containers.push(parts);
             }
         }
         Ok(())
+    }
+
+    /// Searches the maps in the remaining terms for a duplicate key, and returns the first one
+    /// found. Keys are compared by their encoding.
+    pub(super) fn find_duplicate_key(mut self) -> Result<Option<&'a [u8]>, Problem> {
+        let mut keys = Vec::new();
+        while !self.0.is_empty() {
+            if let Some(_integer) = self.take_small_integer() {
+                continue;
+            }
+            let Token::Map(pairs @ 2..) = self.next()? else {
+                continue;
+            };
+
+            // Collect the keys with a second reader, so that this one goes on into nested maps.
+            let mut map = self.clone();
+            keys.clear();
+            for _ in 0..pairs {
+                keys.push(map.skip()?);
+                let _value = map.skip()?;
+            }
+
+            keys.sort_unstable();
+            if let Some(equal) = keys.windows(2).find(|pair| pair[0] == pair[1]) {
+                return Ok(Some(equal[0]));
+            }
+        }
+        Ok(None)
     }
 
     /// Reads the header of a tuple, and returns the number of items. Fails for any other term.
@@ -481,52 +564,23 @@ impl<'a> Reader<'a> {
             Token::Big {
                 is_negative: false,
                 digits,
-            } => magnitude(digits).and_then(|number| number.try_into().ok()),
+            } => big_integer::to_u128(digits).and_then(|number| number.try_into().ok()),
             _ => None,
         };
         number.ok_or(Problem::Other("a number of 64 bits"))
     }
 }
 
-fn finite(float: f64) -> Result<f64, Problem> {
+/// Fails unless the float is finite, because Erlang has no other floats.
+fn float_token(float: f64) -> Result<Token<'static>, Problem> {
     if float.is_finite() {
-        Ok(float)
+        Ok(Token::Float(float))
     } else {
         Err(Problem::Float)
     }
 }
 
-/// Returns the token for a big integer: `Token::Integer` if the value fits in an `i64`, and
-/// `Token::Big` otherwise.
-fn big(is_negative: bool, digits: &[u8]) -> Token<'_> {
-    let used = digits
-        .iter()
-        .rposition(|digit| *digit != 0)
-        .map_or(0, |last| last + 1);
-    let digits = &digits[..used];
-    match magnitude(digits)
-        .and_then(|magnitude| signed(is_negative, magnitude))
-        .map(i64::try_from)
-    {
-        Some(Ok(small)) => Token::Integer(small),
-        _ => Token::Big {
-            is_negative,
-            digits,
-        },
-    }
-}
-
-/// Converts little-endian `digits` to a `u128`. Returns `None` if there are more than 16 of them.
-pub(super) fn magnitude(digits: &[u8]) -> Option<u128> {
-    let mut bytes = [0; 16];
-    bytes.get_mut(..digits.len())?.copy_from_slice(digits);
-    Some(u128::from_le_bytes(bytes))
-}
-
-pub(super) fn signed(is_negative: bool, magnitude: u128) -> Option<i128> {
-    if is_negative {
-        0_i128.checked_sub_unsigned(magnitude)
-    } else {
-        magnitude.try_into().ok()
-    }
+/// Returns the character that an Erlang integer stands for, if it is a valid code point.
+pub(super) fn char_from_code(code: i64) -> Option<char> {
+    char::from_u32(u32::try_from(code).ok()?)
 }

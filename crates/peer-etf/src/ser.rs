@@ -1,19 +1,30 @@
 //! Writes serde values as terms.
+//!
+//! The serializer writes in one pass. Some encodings depend on what a value turns out to contain,
+//! so it corrects its output afterwards in these cases:
+//!
+//! ```text
+//! value             written first       corrected to
+//! a list or a map   a length of zero    the real length
+//! [1_u8, 2]         [1,2]               <<1,2>>
+//! Some(None)        undefined           {some,undefined}
+//! Ok(())            {ok,ok}             ok
+//! ```
 
 use peer_base::os::byte_vec;
 use serde::ser::{self, Error, Serialize};
 
-use super::display::shown;
+use super::display::format_for_error;
 use super::error::InvalidTerm;
-use super::mapping::{ATOM, CHARLIST, NONE_AS_NIL, TERM, needs_some, snake};
-use super::reader::{DEPTH, LONGEST_ATOM, Reader};
+use super::mapping::{ATOM, CHARLIST, NONE_AS_NIL, TERM, needs_some_wrapper, to_snake_case};
+use super::reader::{MAX_ATOM_LENGTH, MAX_TERM_DEPTH, Reader};
 use super::{tag, writer};
 
 type Result<T = (), E = InvalidTerm> = std::result::Result<T, E>;
 
 /// How the next string or byte slice is encoded.
 #[derive(Clone, Copy, Debug, Default)]
-enum Style {
+enum TextStyle {
     #[default]
     Binary,
     Atom,
@@ -27,7 +38,7 @@ enum Style {
 /// The kind of the most recently written value, which can affect how the enclosing value is
 /// encoded.
 #[derive(Debug, Default, PartialEq, Eq)]
-enum Last {
+enum WrittenKind {
     /// A `u8`. A sequence that contains only `u8` values becomes a binary.
     Byte,
     /// The unit value. `Ok(())` becomes the bare atom `ok`, as Erlang functions return it.
@@ -40,34 +51,33 @@ enum Last {
 #[derive(Debug)]
 pub(crate) struct Serializer<'a> {
     out: &'a mut Vec<u8>,
-    style: Style,
-    last: Last,
+    text_style: TextStyle,
+    last_written: WrittenKind,
     /// Whether the next value is a Rust array. Serde presents an array as a tuple, but it must
     /// become an Erlang list.
-    is_array: bool,
-    /// The atom for `None`.
-    none: &'static str,
+    is_next_array: bool,
+    none_atom: &'static str,
     /// Whether the output may contain a map with duplicate keys. Structs never set this, because
     /// their keys are fixed.
-    may_repeat_keys: bool,
+    may_have_duplicate_keys: bool,
 }
 
 impl<'a> Serializer<'a> {
     pub(crate) fn new(out: &'a mut Vec<u8>) -> Self {
         Self {
             out,
-            style: Style::Binary,
-            last: Last::Other,
-            is_array: false,
-            none: "undefined",
-            may_repeat_keys: false,
+            text_style: TextStyle::Binary,
+            last_written: WrittenKind::Other,
+            is_next_array: false,
+            none_atom: "undefined",
+            may_have_duplicate_keys: false,
         }
     }
 
     /// Writes a value. Arrays are recognised by their type name, because serde does not distinguish
     /// them from tuples.
-    pub(crate) fn add<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
-        self.is_array = std::any::type_name::<T>()
+    pub(crate) fn write<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        self.is_next_array = std::any::type_name::<T>()
             .trim_start_matches('&')
             .starts_with('[');
         value.serialize(self)
@@ -75,63 +85,59 @@ impl<'a> Serializer<'a> {
 
     /// Writes a value, and rejects maps with duplicate keys. Another node would exit or disconnect
     /// if it received such a map.
-    pub(crate) fn add_checked<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+    pub(crate) fn write_with_unique_keys<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
         let start = self.out.len();
-        self.add(value)?;
-        if self.may_repeat_keys
-            && let Some(key) = Reader::new(&self.out[start..]).repeated_key()?
+        self.write(value)?;
+
+        if self.may_have_duplicate_keys
+            && let Some(key) = Reader::new(&self.out[start..]).find_duplicate_key()?
         {
             return Err(Error::custom(format_args!(
                 "a map has the key {} twice",
-                shown(key)
+                format_for_error(key)
             )));
         }
         Ok(())
     }
 
-    /// Writes a value that is nested in another value.
-    fn inner<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
-        self.add(value)?;
-        self.last = Last::Other;
+    /// Writes a value that is nested in another value. The outer value then counts as neither a
+    /// byte nor the unit value.
+    fn write_nested<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        self.write(value)?;
+        self.last_written = WrittenKind::Other;
         Ok(())
     }
 
-    fn atom(&mut self, name: impl Iterator<Item = char>) {
-        writer::atom(self.out, &name.collect::<String>());
+    /// Writes the atom for the name of a unit struct or a variant.
+    fn write_name(&mut self, name: &str) {
+        writer::atom(self.out, &to_snake_case(name).collect::<String>());
     }
 
     /// Writes the atom for an enum variant. `Result` uses Erlang's conventional `ok` and `error`.
-    fn variant(&mut self, of: &str, variant: &str) {
-        match (of, variant) {
+    fn write_variant(&mut self, enum_name: &str, variant: &str) {
+        match (enum_name, variant) {
             ("Result", "Err") => writer::atom(self.out, "error"),
-            _ => self.atom(snake(variant)),
+            _ => self.write_name(variant),
         }
     }
 
-    fn tuple(&mut self, items: usize) -> TupleItems<'_, 'a> {
-        self.style = Style::Binary;
+    fn begin_tuple(&mut self, items: usize) -> TupleItems<'_, 'a> {
+        self.text_style = TextStyle::Binary;
         writer::tuple(self.out, items);
-        TupleItems(self)
+        TupleItems { serializer: self }
     }
 
-    /// Begins a list or a map.
-    fn parts(&mut self, tag: u8) -> Parts<'_, 'a> {
-        self.style = Style::Binary;
+    /// Begins a list or a map. Its length is filled in when it ends.
+    fn begin_container(&mut self, tag: u8) -> Container<'_, 'a> {
+        self.text_style = TextStyle::Binary;
         let start = self.out.len();
         self.out.extend([tag, 0, 0, 0, 0]);
-        Parts {
-            of: self,
-            start,
-            count: 0,
-            has_only_bytes: true,
-            is_tuple: false,
-            keys: Style::Binary,
-            key: start,
-        }
+        Container::new(self, start)
     }
 }
 
-macro_rules! integers {
+/// Implements the methods for integer types that fit in an `i128` and need no special treatment.
+macro_rules! serialize_integers {
     ($($name:ident $type:ty),*) => { $(
         fn $name(self, number: $type) -> Result {
             writer::integer(self.out, number.into());
@@ -143,20 +149,28 @@ macro_rules! integers {
 impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
     type Ok = ();
     type Error = InvalidTerm;
-    type SerializeSeq = Parts<'s, 'a>;
-    type SerializeTuple = Parts<'s, 'a>;
+    type SerializeSeq = Container<'s, 'a>;
+    type SerializeTuple = Container<'s, 'a>;
     type SerializeTupleStruct = TupleItems<'s, 'a>;
     type SerializeTupleVariant = TupleItems<'s, 'a>;
-    type SerializeMap = Parts<'s, 'a>;
-    type SerializeStruct = Parts<'s, 'a>;
-    type SerializeStructVariant = Parts<'s, 'a>;
+    type SerializeMap = Container<'s, 'a>;
+    type SerializeStruct = Container<'s, 'a>;
+    type SerializeStructVariant = Container<'s, 'a>;
 
-    integers!(serialize_i8 i8, serialize_i16 i16, serialize_i32 i32, serialize_i64 i64, serialize_i128 i128);
-    integers!(serialize_u16 u16, serialize_u32 u32, serialize_u64 u64);
+    serialize_integers! {
+        serialize_i8 i8,
+        serialize_i16 i16,
+        serialize_i32 i32,
+        serialize_i64 i64,
+        serialize_i128 i128,
+        serialize_u16 u16,
+        serialize_u32 u32,
+        serialize_u64 u64
+    }
 
     fn serialize_u8(self, number: u8) -> Result {
         self.out.extend([tag::SMALL_INTEGER, number]);
-        self.last = Last::Byte;
+        self.last_written = WrittenKind::Byte;
         Ok(())
     }
 
@@ -192,23 +206,24 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
     }
 
     fn serialize_str(self, text: &str) -> Result {
-        let is_short = || text.chars().nth(LONGEST_ATOM).is_none();
-        match std::mem::take(&mut self.style) {
-            Style::Charlist => writer::text(self.out, text),
-            Style::Atom | Style::Key if is_short() => writer::atom(self.out, text),
-            Style::Atom => return Err(Error::custom("an atom has at most 255 characters")),
+        let fits_in_atom = || text.chars().nth(MAX_ATOM_LENGTH).is_none();
+        match std::mem::take(&mut self.text_style) {
+            TextStyle::Charlist => writer::text(self.out, text),
+            TextStyle::Atom | TextStyle::Key if fits_in_atom() => writer::atom(self.out, text),
+            TextStyle::Atom => return Err(Error::custom("an atom has at most 255 characters")),
             _ => writer::binary(self.out, text.as_bytes()),
         }
         Ok(())
     }
 
     fn serialize_bytes(self, bytes: &[u8]) -> Result {
-        match std::mem::take(&mut self.style) {
+        match std::mem::take(&mut self.text_style) {
             // Validate the bytes, because a `Term` can hold an invalid value, such as a float that
             // is not finite.
-            Style::Term => self
-                .out
-                .extend_from_slice(Reader::whole(bytes, DEPTH)?.rest()),
+            TextStyle::Term => {
+                Reader::validated(bytes, MAX_TERM_DEPTH)?;
+                self.out.extend_from_slice(bytes);
+            }
             _ => writer::binary(self.out, bytes),
         }
         Ok(())
@@ -217,50 +232,55 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result {
         // Write a byte sequence as a binary, unless it is empty: every empty sequence becomes a
         // list.
-        if let Some(bytes) = byte_vec::as_bytes(&items).filter(|bytes| !bytes.is_empty()) {
-            (self.style, self.last) = (Style::Binary, Last::Other);
+        if let Some(bytes) = byte_vec::as_bytes(&items)
+            && !bytes.is_empty()
+        {
+            self.text_style = TextStyle::Binary;
+            self.last_written = WrittenKind::Other;
             return self.serialize_bytes(bytes);
         }
-        let mut parts = self.serialize_seq(None)?;
-        items
-            .into_iter()
-            .try_for_each(|item| ser::SerializeSeq::serialize_element(&mut parts, &item))?;
-        ser::SerializeSeq::end(parts)
+
+        let mut list = self.serialize_seq(None)?;
+        for item in items {
+            ser::SerializeSeq::serialize_element(&mut list, &item)?;
+        }
+        ser::SerializeSeq::end(list)
     }
 
     fn serialize_none(self) -> Result {
-        writer::atom(self.out, self.none);
+        writer::atom(self.out, self.none_atom);
         Ok(())
     }
 
     /// Writes the bare value, or `{some, Value}` if the bare value could be mistaken for `None`.
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result {
         let start = self.out.len();
-        self.inner(value)?;
-        if needs_some(&self.out[start..]) {
-            let some = [
-                &[tag::SMALL_TUPLE, 2, tag::SMALL_ATOM_UTF8, 4],
-                &b"some"[..],
-            ]
-            .concat();
-            self.out.splice(start..start, some);
+        self.write_nested(value)?;
+        if needs_some_wrapper(&self.out[start..]) {
+            self.out
+                .splice(start..start, writer::SOME_PREFIX.iter().copied());
         }
         Ok(())
     }
 
     fn serialize_unit(self) -> Result {
         writer::atom(self.out, "ok");
-        self.last = Last::Unit;
+        self.last_written = WrittenKind::Unit;
         Ok(())
     }
 
     fn serialize_unit_struct(self, name: &'static str) -> Result {
-        self.atom(snake(name));
+        self.write_name(name);
         Ok(())
     }
 
-    fn serialize_unit_variant(self, of: &'static str, _: u32, variant: &'static str) -> Result {
-        self.variant(of, variant);
+    fn serialize_unit_variant(
+        self,
+        enum_name: &'static str,
+        _: u32,
+        variant: &'static str,
+    ) -> Result {
+        self.write_variant(enum_name, variant);
         Ok(())
     }
 
@@ -270,173 +290,209 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
         value: &T,
     ) -> Result {
         match name {
-            ATOM => self.style = Style::Atom,
-            CHARLIST => self.style = Style::Charlist,
-            TERM => (self.style, self.may_repeat_keys) = (Style::Term, true),
+            ATOM => self.text_style = TextStyle::Atom,
+            CHARLIST => self.text_style = TextStyle::Charlist,
+            TERM => {
+                self.text_style = TextStyle::Term;
+                self.may_have_duplicate_keys = true;
+            }
             NONE_AS_NIL => {
-                let outer = std::mem::replace(&mut self.none, "nil");
-                let written = self.add(value);
-                self.none = outer;
+                let outer_none_atom = std::mem::replace(&mut self.none_atom, "nil");
+                let written = self.write(value);
+                self.none_atom = outer_none_atom;
                 return written;
             }
             _ => {}
         }
-        self.inner(value)
+        self.write_nested(value)
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
         self,
-        of: &'static str,
+        enum_name: &'static str,
         _: u32,
         variant: &'static str,
         value: &T,
     ) -> Result {
         let start = self.out.len();
         writer::tuple(self.out, 2);
-        self.variant(of, variant);
-        self.add(value)?;
-        if std::mem::take(&mut self.last) == Last::Unit && of == "Result" {
+        self.write_variant(enum_name, variant);
+        self.write(value)?;
+
+        // `Ok(())` and `Err(())` become bare atoms.
+        let payload = std::mem::take(&mut self.last_written);
+        if payload == WrittenKind::Unit && enum_name == "Result" {
             self.out.truncate(start);
-            self.variant(of, variant);
+            self.write_variant(enum_name, variant);
         }
         Ok(())
     }
 
-    fn serialize_seq(self, _: Option<usize>) -> Result<Parts<'s, 'a>> {
-        Ok(self.parts(tag::LIST))
+    fn serialize_seq(self, _: Option<usize>) -> Result<Container<'s, 'a>> {
+        Ok(self.begin_container(tag::LIST))
     }
 
-    fn serialize_tuple(self, items: usize) -> Result<Parts<'s, 'a>> {
-        if std::mem::take(&mut self.is_array) {
-            return Ok(self.parts(tag::LIST));
+    fn serialize_tuple(self, items: usize) -> Result<Container<'s, 'a>> {
+        let is_array = std::mem::take(&mut self.is_next_array);
+        if is_array {
+            return Ok(self.begin_container(tag::LIST));
         }
-        self.style = Style::Binary;
+
+        self.text_style = TextStyle::Binary;
         let start = self.out.len();
         writer::tuple(self.out, items);
-        Ok(Parts {
-            of: self,
-            start,
-            count: 0,
-            has_only_bytes: false,
+        Ok(Container {
             is_tuple: true,
-            keys: Style::Binary,
-            key: start,
+            ..Container::new(self, start)
         })
     }
 
     fn serialize_tuple_struct(self, _: &'static str, items: usize) -> Result<TupleItems<'s, 'a>> {
-        Ok(self.tuple(items))
+        Ok(self.begin_tuple(items))
     }
 
     fn serialize_tuple_variant(
         self,
-        of: &'static str,
+        enum_name: &'static str,
         _: u32,
         variant: &'static str,
         items: usize,
     ) -> Result<TupleItems<'s, 'a>> {
-        let tuple = self.tuple(items + 1);
-        tuple.0.variant(of, variant);
+        let tuple = self.begin_tuple(items + 1);
+        tuple.serializer.write_variant(enum_name, variant);
         Ok(tuple)
     }
 
     /// Writes the string keys of a map of unknown length as atoms, like the keys of a struct. The
     /// reason is that serde presents a struct with a `flatten` field as such a map.
-    fn serialize_map(self, length: Option<usize>) -> Result<Parts<'s, 'a>> {
-        self.may_repeat_keys = true;
-        let keys = if length.is_none() {
-            Style::Key
+    fn serialize_map(self, length: Option<usize>) -> Result<Container<'s, 'a>> {
+        self.may_have_duplicate_keys = true;
+        let key_style = if length.is_none() {
+            TextStyle::Key
         } else {
-            Style::Binary
+            TextStyle::Binary
         };
-        Ok(Parts {
-            keys,
-            ..self.parts(tag::MAP)
+        Ok(Container {
+            key_style,
+            ..self.begin_container(tag::MAP)
         })
     }
 
-    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Parts<'s, 'a>> {
-        Ok(self.parts(tag::MAP))
+    fn serialize_struct(self, _: &'static str, _: usize) -> Result<Container<'s, 'a>> {
+        Ok(self.begin_container(tag::MAP))
     }
 
     fn serialize_struct_variant(
         self,
-        of: &'static str,
+        enum_name: &'static str,
         _: u32,
         variant: &'static str,
         _: usize,
-    ) -> Result<Parts<'s, 'a>> {
+    ) -> Result<Container<'s, 'a>> {
         writer::tuple(self.out, 2);
-        self.variant(of, variant);
-        Ok(self.parts(tag::MAP))
+        self.write_variant(enum_name, variant);
+        Ok(self.begin_container(tag::MAP))
     }
 }
 
-/// Serializes the elements of a list or a map. The element count is filled in at the end.
+/// Serializes the elements of a list or a map, whose count is filled in at the end. It also
+/// serializes plain tuples, because serde uses one type for them and for arrays.
 #[derive(Debug)]
-pub(crate) struct Parts<'s, 'a> {
-    of: &'s mut Serializer<'a>,
+pub(crate) struct Container<'s, 'a> {
+    serializer: &'s mut Serializer<'a>,
+    /// The offset in the output at which the container's tag is.
     start: usize,
+    /// The number of items or pairs so far.
     count: usize,
+    /// Whether all items so far are `u8` values.
     has_only_bytes: bool,
     /// Whether this is a tuple, whose length has already been written.
     is_tuple: bool,
     /// How keys that are strings are written.
-    keys: Style,
+    key_style: TextStyle,
     /// The offset in the output at which the most recent key begins.
-    key: usize,
+    key_start: usize,
 }
 
-impl Parts<'_, '_> {
+impl<'s, 'a> Container<'s, 'a> {
+    fn new(serializer: &'s mut Serializer<'a>, start: usize) -> Self {
+        Self {
+            serializer,
+            start,
+            count: 0,
+            has_only_bytes: true,
+            is_tuple: false,
+            key_style: TextStyle::Binary,
+            key_start: start,
+        }
+    }
+
+    fn write_field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result {
+        self.key_start = self.serializer.out.len();
+        writer::atom(self.serializer.out, name);
+        self.write_value(value)
+    }
+
     /// Writes the value that belongs to the most recently written key.
-    fn value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
-        let behind = self.of.out.len();
+    fn write_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        let key = self.key_start..self.serializer.out.len();
         self.count += 1;
-        self.of
-            .inner(value)
-            .map_err(|error| error.within(&self.of.out[self.key..behind]))
+        self.serializer
+            .write_nested(value)
+            .map_err(|error| error.in_field(&self.serializer.out[key]))
     }
 
-    fn finish(self) -> Result {
-        self.of.out[self.start + 1..self.start + 5].copy_from_slice(&writer::length_of(self.count));
-        Ok(())
+    /// Turns a list of bytes into a binary, in place.
+    fn convert_to_binary(&mut self) {
+        let out = &mut *self.serializer.out;
+        out[self.start] = tag::BINARY;
+
+        // Each item was written as two bytes: the tag of a small integer, and its value.
+        let first = self.start + writer::HEADER_SIZE;
+        for index in 0..self.count {
+            out[first + index] = out[first + 2 * index + 1];
+        }
+        out.truncate(first + self.count);
+    }
+
+    /// Writes the count into the header, after the tag.
+    fn fill_in_length(self) {
+        let length_field = self.start + 1..self.start + writer::HEADER_SIZE;
+        self.serializer.out[length_field].copy_from_slice(&writer::encode_length(self.count));
     }
 }
 
-impl ser::SerializeSeq for Parts<'_, '_> {
+impl ser::SerializeSeq for Container<'_, '_> {
     type Ok = ();
     type Error = InvalidTerm;
 
     fn serialize_element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
-        self.of.add(value)?;
-        self.has_only_bytes &= std::mem::take(&mut self.of.last) == Last::Byte;
+        self.serializer.write(value)?;
+        let item = std::mem::take(&mut self.serializer.last_written);
+        self.has_only_bytes &= item == WrittenKind::Byte;
         self.count += 1;
         Ok(())
     }
 
-    fn end(self) -> Result {
-        let (start, out) = (self.start, &mut *self.of.out);
+    fn end(mut self) -> Result {
         if self.count == 0 {
-            out.truncate(start);
-            writer::nil(out);
+            // The empty list has a tag of its own, and no header.
+            self.serializer.out.truncate(self.start);
+            writer::nil(self.serializer.out);
             return Ok(());
         }
+
         if self.has_only_bytes {
-            out[start] = tag::BINARY;
-            // Each byte was written as a tagged small integer. Remove the tags to form the binary.
-            let first = start + 5;
-            for item in 0..self.count {
-                out[first + item] = out[first + 2 * item + 1];
-            }
-            out.truncate(first + self.count);
+            self.convert_to_binary();
         } else {
-            writer::nil(out);
+            writer::nil(self.serializer.out);
         }
-        self.finish()
+        self.fill_in_length();
+        Ok(())
     }
 }
 
-impl ser::SerializeTuple for Parts<'_, '_> {
+impl ser::SerializeTuple for Container<'_, '_> {
     type Ok = ();
     type Error = InvalidTerm;
 
@@ -453,61 +509,84 @@ impl ser::SerializeTuple for Parts<'_, '_> {
     }
 }
 
-impl ser::SerializeMap for Parts<'_, '_> {
+impl ser::SerializeMap for Container<'_, '_> {
     type Ok = ();
     type Error = InvalidTerm;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result {
-        self.key = self.of.out.len();
-        self.of.style = self.keys;
-        self.of.inner(key)?;
-        self.of.style = Style::Binary;
+        self.key_start = self.serializer.out.len();
+        self.serializer.text_style = self.key_style;
+        self.serializer.write_nested(key)?;
+        self.serializer.text_style = TextStyle::Binary;
         Ok(())
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
-        self.value(value)
+        self.write_value(value)
     }
 
     fn end(self) -> Result {
-        self.finish()
+        self.fill_in_length();
+        Ok(())
+    }
+}
+
+impl ser::SerializeStruct for Container<'_, '_> {
+    type Ok = ();
+    type Error = InvalidTerm;
+
+    fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result {
+        self.write_field(name, value)
+    }
+
+    fn end(self) -> Result {
+        self.fill_in_length();
+        Ok(())
+    }
+}
+
+impl ser::SerializeStructVariant for Container<'_, '_> {
+    type Ok = ();
+    type Error = InvalidTerm;
+
+    fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result {
+        self.write_field(name, value)
+    }
+
+    fn end(self) -> Result {
+        self.fill_in_length();
+        Ok(())
     }
 }
 
 /// Serializes the items of a tuple whose length has already been written.
 #[derive(Debug)]
-pub(crate) struct TupleItems<'s, 'a>(&'s mut Serializer<'a>);
-
-macro_rules! items {
-    ($($trait:ident $function:ident),*) => { $(
-        impl ser::$trait for TupleItems<'_, '_> {
-            type Ok = ();
-            type Error = InvalidTerm;
-            fn $function<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
-                self.0.inner(value)
-            }
-            fn end(self) -> Result {
-                Ok(())
-            }
-        }
-    )* };
+pub(crate) struct TupleItems<'s, 'a> {
+    serializer: &'s mut Serializer<'a>,
 }
-items!(SerializeTupleStruct serialize_field, SerializeTupleVariant serialize_field);
 
-macro_rules! fields {
-    ($($trait:ident),*) => { $(
-        impl ser::$trait for Parts<'_, '_> {
-            type Ok = ();
-            type Error = InvalidTerm;
-            fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result {
-                self.key = self.of.out.len();
-                writer::atom(self.of.out, name);
-                self.value(value)
-            }
-            fn end(self) -> Result {
-                self.finish()
-            }
-        }
-    )* };
+impl ser::SerializeTupleStruct for TupleItems<'_, '_> {
+    type Ok = ();
+    type Error = InvalidTerm;
+
+    fn serialize_field<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        self.serializer.write_nested(value)
+    }
+
+    fn end(self) -> Result {
+        Ok(())
+    }
 }
-fields!(SerializeStruct, SerializeStructVariant);
+
+impl ser::SerializeTupleVariant for TupleItems<'_, '_> {
+    type Ok = ();
+    type Error = InvalidTerm;
+
+    fn serialize_field<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        self.serializer.write_nested(value)
+    }
+
+    fn end(self) -> Result {
+        Ok(())
+    }
+}

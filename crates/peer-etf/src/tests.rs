@@ -12,7 +12,7 @@ use std::time::Duration;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
-use super::reader::{DEPTH, DEPTH_OF_VALUES, Problem};
+use super::reader::{MAX_TERM_DEPTH, MAX_VALUE_DEPTH, Problem};
 use super::{Atom, Charlist, InvalidTerm, Pairs, Pid, Reference, Term, tag};
 
 mod hostile;
@@ -92,7 +92,7 @@ fn term<T: Serialize + ?Sized>(value: &T) -> Term {
 /// Asserts that `value` becomes the term that prints as `text`, and that the term converts back to
 /// `value`.
 #[track_caller]
-fn is<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T, text: &str) {
+fn assert_round_trip<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: T, text: &str) {
     let term = term(&value);
     assert_eq!(term.to_string(), text);
     assert_eq!(term.get::<T>().as_ref(), Ok(&value), "{text}");
@@ -109,43 +109,43 @@ fn user() -> User {
 
 #[test]
 fn numbers_texts_and_units() {
-    is(0_u8, "0");
-    is(u8::MAX, "255");
-    is(i8::MIN, "-128");
-    is(i16::MIN, "-32768");
-    is(u16::MAX, "65535");
-    is(i32::MIN, "-2147483648");
-    is(i32::MAX, "2147483647");
-    is(u32::MAX, "4294967295");
-    is(1_i64 << 40, "1099511627776");
-    is(i64::MIN, "-9223372036854775808");
-    is(i64::MAX, "9223372036854775807");
-    is(u64::MAX, "18446744073709551615");
-    is(i128::MIN, "-170141183460469231731687303715884105728");
-    is(i128::MAX, "170141183460469231731687303715884105727");
-    is(u128::MAX, "16#FFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFF");
-    is(usize::MAX, "18446744073709551615");
-    is(NonZeroU8::MIN, "1");
-    is(0.5_f64, "0.5");
-    is(-0.0_f64, "-0.0");
-    is(1e300_f64, "1.0e300");
-    is(f64::MIN_POSITIVE, "2.2250738585072014e-308");
-    is(0.25_f32, "0.25");
-    is(true, "true");
-    is(false, "false");
-    is('a', "97");
-    is('é', "233");
-    is("text".to_owned(), r#"<<"text">>"#);
-    is("\"é\"\n日".to_owned(), r#"<<"\"é\"\n日"/utf8>>"#);
-    is(String::new(), "<<>>");
-    is(Cow::Borrowed("text"), r#"<<"text">>"#);
-    is(PathBuf::from("/tmp"), r#"<<"/tmp">>"#);
-    is((), "ok");
-    is(Marker, "marker");
-    is(Meters(1.5), "1.5");
-    is(IpAddr::V4(Ipv4Addr::LOCALHOST), r#"<<"127.0.0.1">>"#);
-    is(SocketAddr::from(([0; 16], 80)), r#"<<"[::]:80">>"#);
-    is(
+    assert_round_trip(0_u8, "0");
+    assert_round_trip(u8::MAX, "255");
+    assert_round_trip(i8::MIN, "-128");
+    assert_round_trip(i16::MIN, "-32768");
+    assert_round_trip(u16::MAX, "65535");
+    assert_round_trip(i32::MIN, "-2147483648");
+    assert_round_trip(i32::MAX, "2147483647");
+    assert_round_trip(u32::MAX, "4294967295");
+    assert_round_trip(1_i64 << 40, "1099511627776");
+    assert_round_trip(i64::MIN, "-9223372036854775808");
+    assert_round_trip(i64::MAX, "9223372036854775807");
+    assert_round_trip(u64::MAX, "18446744073709551615");
+    assert_round_trip(i128::MIN, "-170141183460469231731687303715884105728");
+    assert_round_trip(i128::MAX, "170141183460469231731687303715884105727");
+    assert_round_trip(u128::MAX, "16#FFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFF");
+    assert_round_trip(usize::MAX, "18446744073709551615");
+    assert_round_trip(NonZeroU8::MIN, "1");
+    assert_round_trip(0.5_f64, "0.5");
+    assert_round_trip(-0.0_f64, "-0.0");
+    assert_round_trip(1e300_f64, "1.0e300");
+    assert_round_trip(f64::MIN_POSITIVE, "2.2250738585072014e-308");
+    assert_round_trip(0.25_f32, "0.25");
+    assert_round_trip(true, "true");
+    assert_round_trip(false, "false");
+    assert_round_trip('a', "97");
+    assert_round_trip('é', "233");
+    assert_round_trip("text".to_owned(), r#"<<"text">>"#);
+    assert_round_trip("\"é\"\n日".to_owned(), r#"<<"\"é\"\n日"/utf8>>"#);
+    assert_round_trip(String::new(), "<<>>");
+    assert_round_trip(Cow::Borrowed("text"), r#"<<"text">>"#);
+    assert_round_trip(PathBuf::from("/tmp"), r#"<<"/tmp">>"#);
+    assert_round_trip((), "ok");
+    assert_round_trip(Marker, "marker");
+    assert_round_trip(Meters(1.5), "1.5");
+    assert_round_trip(IpAddr::V4(Ipv4Addr::LOCALHOST), r#"<<"127.0.0.1">>"#);
+    assert_round_trip(SocketAddr::from(([0; 16], 80)), r#"<<"[::]:80">>"#);
+    assert_round_trip(
         Duration::from_millis(1500),
         "#{secs => 1,nanos => 500000000}",
     );
@@ -153,105 +153,105 @@ fn numbers_texts_and_units() {
 
 #[test]
 fn lists_tuples_and_maps() {
-    is((1, "a".to_owned()), r#"{1,<<"a">>}"#);
-    is((1_u8, 2_u8), "{1,2}");
-    is([1_u8; 3], "<<1,1,1>>");
-    is(Point(-1, 1), "{-1,1}");
-    is(vec![1_000, 2_000], "[1000,2000]");
-    is(vec![1, 2], "[1,2]");
-    is(Vec::<u16>::new(), "[]");
-    is(vec![vec![0_i64], vec![]], "[[0],[]]");
-    is(vec![(1_u8, 2_u8)], "[{1,2}]");
-    is(vec![Some(1_u8), None], "[1,undefined]");
-    is(vec![Some(1_u8), Some(2)], "[1,2]");
-    is(vec!['a', 'b'], r#""ab""#);
-    is(vec!['a', '日'], "[97,26085]");
-    is(BTreeSet::from([7_u64]), "[7]");
+    assert_round_trip((1, "a".to_owned()), r#"{1,<<"a">>}"#);
+    assert_round_trip((1_u8, 2_u8), "{1,2}");
+    assert_round_trip([1_u8; 3], "<<1,1,1>>");
+    assert_round_trip(Point(-1, 1), "{-1,1}");
+    assert_round_trip(vec![1_000, 2_000], "[1000,2000]");
+    assert_round_trip(vec![1, 2], "[1,2]");
+    assert_round_trip(Vec::<u16>::new(), "[]");
+    assert_round_trip(vec![vec![0_i64], vec![]], "[[0],[]]");
+    assert_round_trip(vec![(1_u8, 2_u8)], "[{1,2}]");
+    assert_round_trip(vec![Some(1_u8), None], "[1,undefined]");
+    assert_round_trip(vec![Some(1_u8), Some(2)], "[1,2]");
+    assert_round_trip(vec!['a', 'b'], r#""ab""#);
+    assert_round_trip(vec!['a', '日'], "[97,26085]");
+    assert_round_trip(BTreeSet::from([7_u64]), "[7]");
     // Bytes become a binary. An empty `Vec` becomes a list, because serde does not reveal its item
     // type.
-    is(vec![1_u8, 2], "<<1,2>>");
-    is(vec![vec![1_u8], vec![]], "[<<1>>,[]]");
-    is(Vec::<u8>::new(), "[]");
-    is(
+    assert_round_trip(vec![1_u8, 2], "<<1,2>>");
+    assert_round_trip(vec![vec![1_u8], vec![]], "[<<1>>,[]]");
+    assert_round_trip(Vec::<u8>::new(), "[]");
+    assert_round_trip(
         user(),
         r#"#{name => <<"Ann">>,age => 42,email => undefined}"#,
     );
-    is(BTreeMap::from([("a".to_owned(), 1)]), r#"#{<<"a">> => 1}"#);
-    is(
+    assert_round_trip(BTreeMap::from([("a".to_owned(), 1)]), r#"#{<<"a">> => 1}"#);
+    assert_round_trip(
         HashMap::from([((1_u8, true), vec![1_u8])]),
         "#{{1,true} => <<1>>}",
     );
-    is(BTreeMap::from([(vec![2_u16], ())]), "#{[2] => ok}");
-    is(
+    assert_round_trip(BTreeMap::from([(vec![2_u16], ())]), "#{[2] => ok}");
+    assert_round_trip(
         BTreeMap::from([(Shape::Line(1, 2), 'a')]),
         "#{{line,1,2} => 97}",
     );
-    is(HashMap::<bool, u8>::new(), "#{}");
+    assert_round_trip(HashMap::<bool, u8>::new(), "#{}");
 }
 
 #[test]
 fn options_and_results() {
-    is(None::<u8>, "undefined");
-    is(Some(5), "5");
-    is(Some(None::<u8>), "{some,undefined}");
-    is(Some(Some(None::<u8>)), "{some,{some,undefined}}");
-    is(Some(Some(5)), "5");
-    is(Some(()), "ok");
-    is(Some(Atom::new("nil")), "{some,nil}");
-    is(Some((Atom::new("some"), 1)), "{some,{some,1}}");
-    is(Some(Term::Atom(Atom::new("undefined"))), "{some,undefined}");
+    assert_round_trip(None::<u8>, "undefined");
+    assert_round_trip(Some(5), "5");
+    assert_round_trip(Some(None::<u8>), "{some,undefined}");
+    assert_round_trip(Some(Some(None::<u8>)), "{some,{some,undefined}}");
+    assert_round_trip(Some(Some(5)), "5");
+    assert_round_trip(Some(()), "ok");
+    assert_round_trip(Some(Atom::new("nil")), "{some,nil}");
+    assert_round_trip(Some((Atom::new("some"), 1)), "{some,{some,1}}");
+    assert_round_trip(Some(Term::Atom(Atom::new("undefined"))), "{some,undefined}");
     type Outcome<T> = Result<T, String>;
-    is(Outcome::<u8>::Ok(1), "{ok,1}");
-    is(Outcome::<()>::Err("why".to_owned()), r#"{error,<<"why">>}"#);
-    is(Outcome::<()>::Ok(()), "ok");
-    is(Err::<u8, ()>(()), "error");
-    is(Outcome::<Option<()>>::Ok(Some(())), "{ok,ok}");
-    is(Outcome::<Outcome<()>>::Ok(Ok(())), "{ok,ok}");
-    is(Outcome::<Atom>::Ok(Atom::new("ok")), "{ok,ok}");
-    is(Outcome::<Option<u8>>::Ok(None), "{ok,undefined}");
+    assert_round_trip(Outcome::<u8>::Ok(1), "{ok,1}");
+    assert_round_trip(Outcome::<()>::Err("why".to_owned()), r#"{error,<<"why">>}"#);
+    assert_round_trip(Outcome::<()>::Ok(()), "ok");
+    assert_round_trip(Err::<u8, ()>(()), "error");
+    assert_round_trip(Outcome::<Option<()>>::Ok(Some(())), "{ok,ok}");
+    assert_round_trip(Outcome::<Outcome<()>>::Ok(Ok(())), "{ok,ok}");
+    assert_round_trip(Outcome::<Atom>::Ok(Atom::new("ok")), "{ok,ok}");
+    assert_round_trip(Outcome::<Option<u8>>::Ok(None), "{ok,undefined}");
 }
 
 #[test]
 fn enums() {
-    is(Shape::Nothing, "nothing");
-    is(Shape::FewPoints(3), "{few_points,3}");
-    is(vec![Shape::FewPoints(3)], "[{few_points,3}]");
-    is(Shape::Line(1, -1), "{line,1,-1}");
-    is(Shape::Circle { radius: 2 }, "{circle,#{radius => 2}}");
-    is(Shape::Get, "'GET'");
-    is(Shape::Elixir, "'Elixir.Shape'");
-    is(Untagged::Number(5), "5");
-    is(Untagged::Text("a".to_owned()), r#"<<"a">>"#);
-    is(
+    assert_round_trip(Shape::Nothing, "nothing");
+    assert_round_trip(Shape::FewPoints(3), "{few_points,3}");
+    assert_round_trip(vec![Shape::FewPoints(3)], "[{few_points,3}]");
+    assert_round_trip(Shape::Line(1, -1), "{line,1,-1}");
+    assert_round_trip(Shape::Circle { radius: 2 }, "{circle,#{radius => 2}}");
+    assert_round_trip(Shape::Get, "'GET'");
+    assert_round_trip(Shape::Elixir, "'Elixir.Shape'");
+    assert_round_trip(Untagged::Number(5), "5");
+    assert_round_trip(Untagged::Text("a".to_owned()), r#"<<"a">>"#);
+    assert_round_trip(
         Untagged::User(user()),
         r#"#{name => <<"Ann">>,age => 42,email => undefined}"#,
     );
-    is(
+    assert_round_trip(
         Untagged::List(vec![0, u64::MAX]),
         "[0,18446744073709551615]",
     );
-    is(Tagged::Empty, r#"#{type => <<"empty">>}"#);
-    is(
+    assert_round_trip(Tagged::Empty, r#"#{type => <<"empty">>}"#);
+    assert_round_trip(
         Tagged::User(user()),
         r#"#{type => <<"user">>,name => <<"Ann">>,age => 42,email => undefined}"#,
     );
-    is(
+    assert_round_trip(
         Tagged::Size { bytes: 7 },
         r#"#{type => <<"size">>,bytes => 7}"#,
     );
-    is(Adjacent::Empty, "#{type => empty}");
-    is(Adjacent::Pair(1, true), "#{type => pair,value => {1,true}}");
+    assert_round_trip(Adjacent::Empty, "#{type => empty}");
+    assert_round_trip(Adjacent::Pair(1, true), "#{type => pair,value => {1,true}}");
     let flat = Flat {
         id: 1,
         user: user(),
         rest: [("more".to_owned(), -1)].into(),
     };
-    is(
+    assert_round_trip(
         flat,
         r#"#{id => 1,name => <<"Ann">>,age => 42,email => undefined,more => -1}"#,
     );
     let chain = (0..100).fold(Chain::End, |chain, _| Chain::Link(Box::new(chain)));
-    is(
+    assert_round_trip(
         chain,
         &format!("{}end{}", "{link,".repeat(100), "}".repeat(100)).replace("end", "'end'"),
     );
@@ -276,7 +276,7 @@ fn reference() -> Reference {
 
 /// Returns sample terms of the various kinds.
 fn all_terms() -> Vec<Term> {
-    let (one, atom) = (Term::Integer(1), |name| Term::Atom(Atom::new(name)));
+    let one = Term::Integer(1);
     let function = [&[tag::EXPORT][..], b"\x77\x05lists\x77\x03map\x61\x02"].concat();
     vec![
         atom("Not plain"),
@@ -340,10 +340,10 @@ fn the_types_of_this_module_survive_every_encoding() {
         assert_eq!(Term::from_binary(&one.to_binary()).as_ref(), Ok(&one));
         assert_eq!(term(&one), one);
     }
-    is(Atom::new("ok"), "ok");
-    is(Charlist::new("abc"), r#""abc""#);
-    is(pid(), "<a@host.85.1>");
-    is(reference(), "#Ref<a@host.3.2.1>");
+    assert_round_trip(Atom::new("ok"), "ok");
+    assert_round_trip(Charlist::new("abc"), r#""abc""#);
+    assert_round_trip(pid(), "<a@host.85.1>");
+    assert_round_trip(reference(), "#Ref<a@host.3.2.1>");
     assert_eq!(
         term(&5).get::<Pid>().unwrap_err().to_string(),
         "5 is not a Pid"
@@ -359,14 +359,16 @@ fn atom(name: &'static str) -> Term {
     Term::Atom(Atom::new(name))
 }
 
+/// Asserts that the term for `from` is deserialized as `value`.
 #[track_caller]
-fn reads<T: DeserializeOwned + PartialEq + Debug>(from: &impl Serialize, value: T) {
+fn assert_reads_as<T: DeserializeOwned + PartialEq + Debug>(from: &impl Serialize, value: T) {
     let term = term(from);
     assert_eq!(term.get::<T>(), Ok(value), "{term}");
 }
 
+/// Asserts that deserializing the term for `from` as a `T` fails with the message `why`.
 #[track_caller]
-fn refuses<T: DeserializeOwned + Debug>(from: &impl Serialize, why: &str) {
+fn assert_refused<T: DeserializeOwned + Debug>(from: &impl Serialize, why: &str) {
     assert_eq!(term(from).get::<T>().unwrap_err().to_string(), why);
 }
 
@@ -380,61 +382,62 @@ fn what_erlang_writes_is_accepted() {
         term("abc"),
         atom("abc"),
     ];
-    strings
-        .iter()
-        .for_each(|text| reads(text, "abc".to_owned()));
-    reads(&Charlist::new("é日"), "é日".to_owned());
-    reads(&Charlist::new(""), String::new());
-    reads(&Charlist::new("ab"), vec![97_u8, 98]);
-    reads(&Charlist::new("ab"), vec![Some(97), Some(98)]);
-    reads(&Charlist::new(""), Vec::<u8>::new());
-    reads(&"ab", vec![97_u8, 98]);
-    reads(&"a", 'a');
-    reads(&atom("nil"), None::<u8>);
-    reads(&atom("nil"), ());
-    reads(&Term::Tuple(vec![]), ());
-    reads(&1, 1.0);
-    reads(&vec![1_u16, 2], (1, 2));
-    reads(&vec![1_u16, 2], [1, 2]);
+    for text in &strings {
+        assert_reads_as(text, "abc".to_owned());
+    }
+    assert_reads_as(&Charlist::new("é日"), "é日".to_owned());
+    assert_reads_as(&Charlist::new(""), String::new());
+    assert_reads_as(&Charlist::new("ab"), vec![97_u8, 98]);
+    assert_reads_as(&Charlist::new("ab"), vec![Some(97), Some(98)]);
+    assert_reads_as(&Charlist::new(""), Vec::<u8>::new());
+    assert_reads_as(&"ab", vec![97_u8, 98]);
+    assert_reads_as(&"a", 'a');
+    assert_reads_as(&atom("nil"), None::<u8>);
+    assert_reads_as(&atom("nil"), ());
+    assert_reads_as(&Term::Tuple(vec![]), ());
+    assert_reads_as(&1, 1.0);
+    assert_reads_as(&vec![1_u16, 2], (1, 2));
+    assert_reads_as(&vec![1_u16, 2], [1, 2]);
 
     // A map with other keys, a list of pairs, a list of options, and a record.
-    let (name, age) = ((atom("name"), "Ann"), (atom("age"), 42));
+    let name = (atom("name"), "Ann");
+    let age = (atom("age"), 42);
     let more = Term::Map(Pairs(vec![
         (term("name"), Term::Binary(b"Ann".to_vec())),
         (atom("age"), term(&42)),
         (term(&(1, 2)), term(&1)),
         (atom("__struct__"), atom("Elixir.User")),
     ]));
-    reads(&more, user());
-    reads(&vec![term(&name), term(&age)], user());
-    reads(&(atom("user"), "Ann", 42, atom("undefined")), user());
+    assert_reads_as(&more, user());
+    assert_reads_as(&vec![term(&name), term(&age)], user());
+    assert_reads_as(&(atom("user"), "Ann", 42, atom("undefined")), user());
     #[derive(Debug, Default, PartialEq, Deserialize)]
     #[serde(default)]
     struct Options {
         binary: Option<bool>,
         packet: u8,
     }
-    reads(
+    assert_reads_as(
         &vec![atom("binary"), term(&(atom("packet"), 4))],
         Options {
             binary: Some(true),
             packet: 4,
         },
     );
-    reads(&vec![0; 0], Options::default());
-    reads(&vec![(atom("a"), 1)], BTreeMap::from([("a".to_owned(), 1)]));
+    assert_reads_as(&vec![0; 0], Options::default());
+    assert_reads_as(&vec![(atom("a"), 1)], BTreeMap::from([("a".to_owned(), 1)]));
 
-    reads(&atom("ok"), Ok::<(), String>(()));
-    reads(&(atom("ok"), atom("ok")), Ok::<(), String>(()));
-    reads(
+    assert_reads_as(&atom("ok"), Ok::<(), String>(()));
+    assert_reads_as(&(atom("ok"), atom("ok")), Ok::<(), String>(()));
+    assert_reads_as(
         &(atom("error"), atom("enoent")),
         Err::<(), _>("enoent".to_owned()),
     );
-    reads(&atom("error"), Err::<u8, _>(()));
-    reads(&atom("error"), Err::<u8, _>(Atom::new("error")));
-    reads(&atom("GET"), Shape::Get);
-    reads(&atom("Nothing"), Shape::Nothing);
-    reads(&"nothing", Shape::Nothing);
+    assert_reads_as(&atom("error"), Err::<u8, _>(()));
+    assert_reads_as(&atom("error"), Err::<u8, _>(Atom::new("error")));
+    assert_reads_as(&atom("GET"), Shape::Get);
+    assert_reads_as(&atom("Nothing"), Shape::Nothing);
+    assert_reads_as(&"nothing", Shape::Nothing);
     assert!(
         all_terms()
             .iter()
@@ -484,7 +487,7 @@ fn an_error_names_the_field_and_shows_the_term() {
         Term::new(&Term::Atom(long)).unwrap_err().to_string(),
         Problem::Atom.to_string()
     );
-    is(
+    assert_round_trip(
         Atom::new("é".repeat(255)),
         &format!("'{}'", "é".repeat(255)),
     );
@@ -496,24 +499,24 @@ fn an_error_names_the_field_and_shows_the_term() {
         vec![BTreeMap::from([("load", "high")])],
     )]));
     let why = r#"field `<<"limits">>.<<"load">>`: expected a float, got <<"high">>"#;
-    refuses::<Outer>(&outer, why);
+    assert_refused::<Outer>(&outer, why);
     // An atom or error tuple that a function returns on failure is not mistaken for a value.
-    refuses::<String>(&false, "expected a text, got false");
-    refuses::<String>(&None::<u8>, "expected a text, got undefined");
-    refuses::<Vec<String>>(
+    assert_refused::<String>(&false, "expected a text, got false");
+    assert_refused::<String>(&None::<u8>, "expected a text, got undefined");
+    assert_refused::<Vec<String>>(
         &(atom("error"), atom("enoent")),
         "expected a list, got {error,enoent}",
     );
-    refuses::<Meters>(&(atom("error"), 1), "expected a float, got {error,1}");
-    refuses::<Inner>(&(atom("error"), 1), "expected a map, got {error,1}");
-    refuses::<()>(&atom("error"), "expected `ok`, got error");
-    refuses::<u8>(&300, "invalid value: integer `300`, expected u8");
-    refuses::<u8>(
+    assert_refused::<Meters>(&(atom("error"), 1), "expected a float, got {error,1}");
+    assert_refused::<Inner>(&(atom("error"), 1), "expected a map, got {error,1}");
+    assert_refused::<()>(&atom("error"), "expected `ok`, got error");
+    assert_refused::<u8>(&300, "invalid value: integer `300`, expected u8");
+    assert_refused::<u8>(
         &vec!["a".repeat(1000)],
         &format!("expected an integer, got [<<\"{}...", "a".repeat(196)),
     );
-    refuses::<(u8, u8)>(&vec![1_u16; 3], "expected 2 items, got [1,1,1]");
-    refuses::<i128>(
+    assert_refused::<(u8, u8)>(&vec![1_u16; 3], "expected 2 items, got [1,1,1]");
+    assert_refused::<i128>(
         &all_terms()[2],
         &format!(
             "expected an integer of at most 128 bits, got -16#{}...",
@@ -522,8 +525,8 @@ fn an_error_names_the_field_and_shows_the_term() {
     );
     let why = "unknown variant `square`, expected one of `Nothing`, `FewPoints`, `Line`, `Circle`, \
                `GET`, `Elixir.Shape`";
-    refuses::<Shape>(&atom("square"), why);
-    refuses::<Shape>(
+    assert_refused::<Shape>(&atom("square"), why);
+    assert_refused::<Shape>(
         &(atom("circle"), 1, 2),
         "expected an atom and a map, got {circle,1,2}",
     );

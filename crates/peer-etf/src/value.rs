@@ -7,7 +7,7 @@ use serde::de::Visitor;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::mapping::TERM;
-use super::reader::{DEPTH, Problem, Reader, Token};
+use super::reader::{MAX_TERM_DEPTH, Problem, Reader, Token};
 use super::writer;
 
 /// An atom: the name of a constant, such as `ok`.
@@ -107,7 +107,7 @@ pub struct NoneAsNil<T>(pub T);
 ///
 /// ```
 /// use peer::erlang::{Pid, Term};
-/// // of `term_to_binary(self())`
+/// // The result of `term_to_binary(self())`.
 /// let bytes = b"\x83\x58\x77\x06a@host\0\0\0\x55\0\0\0\0\0\0\0\x07";
 /// let pid: Pid = Term::from_binary(bytes)?.get()?;
 /// assert_eq!(pid.node(), &"a@host");
@@ -143,7 +143,7 @@ impl Pid {
 ///
 /// ```
 /// use peer::erlang::{Reference, Term};
-/// // of `term_to_binary(make_ref())`
+/// // The result of `term_to_binary(make_ref())`.
 /// let bytes = b"\x83\x5a\0\x01\x77\x06a@host\0\0\0\x07\0\0\0\x09";
 /// let reference: Reference = Term::from_binary(bytes)?.get()?;
 /// assert_eq!(reference.to_string(), "#Ref<a@host.9>");
@@ -245,8 +245,11 @@ pub struct Pairs(pub Vec<(Term, Term)>);
 
 impl PartialEq for Pairs {
     fn eq(&self, other: &Self) -> bool {
-        self.0 == other.0
-            || self.0.len() == other.0.len() && self.0.iter().all(|pair| other.0.contains(pair))
+        // Try the same order first, because the search for each pair takes quadratic time.
+        if self.0 == other.0 {
+            return true;
+        }
+        self.0.len() == other.0.len() && self.0.iter().all(|pair| other.0.contains(pair))
     }
 }
 
@@ -257,10 +260,10 @@ impl Term {
     /// Decodes one term that has no version byte.
     #[doc(hidden)]
     pub fn decode(bytes: &[u8]) -> Result<Self, Problem> {
-        Self::read(&mut Reader::whole(bytes, DEPTH)?)
+        Self::read(&mut Reader::validated(bytes, MAX_TERM_DEPTH)?)
     }
 
-    fn read_all(reader: &mut Reader<'_>, items: usize) -> Result<Vec<Self>, Problem> {
+    fn read_items(reader: &mut Reader<'_>, items: usize) -> Result<Vec<Self>, Problem> {
         let mut terms = Vec::with_capacity(items);
         for _ in 0..items {
             terms.push(Self::read(reader)?);
@@ -268,31 +271,38 @@ impl Term {
         Ok(terms)
     }
 
+    /// Reads the values of a native record. `names` comes from its [`Token::Record`].
     fn read_record(
         reader: &mut Reader<'_>,
-        count: usize,
+        field_count: usize,
         is_exported: bool,
         names: &[u8],
     ) -> Result<Self, Problem> {
         let mut names = Reader::new(names);
         let mut next_name = || names.atom().map(|name| Atom::new(name.into_owned()));
-        let (name, mut fields) = (Box::new((next_name()?, next_name()?)), Vec::new());
-        for _ in 0..count {
-            fields.push((next_name()?, Self::read(reader)?));
+        let module = next_name()?;
+        let record = next_name()?;
+
+        let mut fields = Vec::new();
+        for _ in 0..field_count {
+            let field = next_name()?;
+            fields.push((field, Self::read(reader)?));
         }
+
         Ok(Self::Record {
-            name,
+            name: Box::new((module, record)),
             is_exported,
             fields,
         })
     }
 
-    /// Reads one term. The reader must come from [`Reader::whole`], which bounds the recursion
+    /// Reads one term. The reader must come from [`Reader::validated`], which bounds the recursion
     /// depth and the memory use.
     fn read(reader: &mut Reader<'_>) -> Result<Self, Problem> {
-        if let Some(number) = reader.small_integer() {
+        if let Some(number) = reader.take_small_integer() {
             return Ok(Self::Integer(number));
         }
+
         let atom = |name: Cow<'_, str>| Atom(Cow::Owned(name.into_owned()));
         Ok(match reader.next()? {
             Token::Atom(name) => Self::Atom(atom(name)),
@@ -306,7 +316,7 @@ impl Term {
             },
             Token::Float(number) => Self::Float(number),
             Token::Binary(bytes) => Self::Binary(bytes.to_vec()),
-            Token::Bits(bytes, last) => Self::Bits(bytes.to_vec(), last),
+            Token::Bits(bytes, bits) => Self::Bits(bytes.to_vec(), bits),
             Token::Text(bytes) => Self::List(
                 bytes
                     .iter()
@@ -315,19 +325,19 @@ impl Term {
             ),
             Token::Nil => Self::List(Vec::new()),
             Token::List(items) => {
-                let items = Self::read_all(reader, items)?;
+                let items = Self::read_items(reader, items)?;
                 match Self::read(reader)? {
                     Self::List(tail) if tail.is_empty() => Self::List(items),
                     tail => Self::ImproperList(items, Box::new(tail)),
                 }
             }
-            Token::Tuple(items) => Self::Tuple(Self::read_all(reader, items)?),
-            Token::Map(pairs) => {
-                let mut read = Vec::with_capacity(pairs);
-                for _ in 0..pairs {
-                    read.push((Self::read(reader)?, Self::read(reader)?));
+            Token::Tuple(items) => Self::Tuple(Self::read_items(reader, items)?),
+            Token::Map(count) => {
+                let mut pairs = Vec::with_capacity(count);
+                for _ in 0..count {
+                    pairs.push((Self::read(reader)?, Self::read(reader)?));
                 }
-                Self::Map(Pairs(read))
+                Self::Map(Pairs(pairs))
             }
             Token::Record {
                 fields,
@@ -378,21 +388,21 @@ impl Term {
             } => writer::big(out, *is_negative, digits),
             Self::Float(number) => writer::float(out, *number),
             Self::Binary(bytes) => writer::binary(out, bytes),
-            Self::Bits(bytes, last) => writer::bits(out, bytes, *last),
+            Self::Bits(bytes, bits) => writer::bits(out, bytes, *bits),
             Self::Tuple(items) => {
                 writer::tuple(out, items.len());
-                items.iter().for_each(|item| item.append(out));
+                Self::append_items(items, out);
             }
             Self::List(items) => {
                 if !items.is_empty() {
                     writer::list(out, items.len());
-                    items.iter().for_each(|item| item.append(out));
+                    Self::append_items(items, out);
                 }
                 writer::nil(out);
             }
             Self::ImproperList(items, tail) => {
                 writer::list(out, items.len());
-                items.iter().for_each(|item| item.append(out));
+                Self::append_items(items, out);
                 tail.append(out);
             }
             Self::Map(Pairs(pairs)) => {
@@ -408,16 +418,26 @@ impl Term {
                 fields,
             } => {
                 writer::record(out, fields.len(), *is_exported);
-                let names = [&name.0, &name.1]
-                    .into_iter()
-                    .chain(fields.iter().map(|(name, _)| name));
-                names.for_each(|name| writer::atom(out, &name.0));
-                fields.iter().for_each(|(_, value)| value.append(out));
+                let (module, record) = &**name;
+                writer::atom(out, module.as_str());
+                writer::atom(out, record.as_str());
+                for (field, _) in fields {
+                    writer::atom(out, field.as_str());
+                }
+                for (_, value) in fields {
+                    value.append(out);
+                }
             }
             Self::Pid(pid) => pid.append(out),
             Self::Port(node, id, creation) => writer::port(out, node.as_str(), *id, *creation),
             Self::Reference(reference) => reference.append(out),
             Self::Function(bytes) => out.extend_from_slice(bytes),
+        }
+    }
+
+    fn append_items(items: &[Self], out: &mut Vec<u8>) {
+        for item in items {
+            item.append(out);
         }
     }
 }
@@ -442,67 +462,81 @@ impl Reference {
     }
 }
 
+// Serde's data model cannot express every term. So a `Term` is presented as a newtype struct around
+// its encoding, which this crate's serializer and deserializer recognise by the name `TERM`.
 impl Serialize for Term {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        /// A wrapper that makes serde write the bytes as one slice, not one by one.
-        struct Bytes(Vec<u8>);
-        impl Serialize for Bytes {
-            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                serializer.serialize_bytes(&self.0)
-            }
-        }
         let mut bytes = Vec::new();
         self.append(&mut bytes);
-        serializer.serialize_newtype_struct(TERM, &Bytes(bytes))
+        serializer.serialize_newtype_struct(TERM, &EncodedTerm(bytes))
+    }
+}
+
+/// A wrapper that makes serde write the bytes as one slice, not one by one.
+struct EncodedTerm(Vec<u8>);
+
+impl Serialize for EncodedTerm {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(&self.0)
     }
 }
 
 impl<'de> Deserialize<'de> for Term {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        /// A visitor that first receives the newtype struct, and then the encoded term inside it.
-        struct Bytes;
-        impl<'de> Visitor<'de> for Bytes {
-            type Value = Term;
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(
-                    "an Erlang term (not supported inside types that use `flatten`, `tag` or \
-                     `untagged`)",
-                )
-            }
-            fn visit_newtype_struct<D: Deserializer<'de>>(
-                self,
-                deserializer: D,
-            ) -> Result<Term, D::Error> {
-                deserializer.deserialize_bytes(self)
-            }
-            fn visit_bytes<E: serde::de::Error>(self, bytes: &[u8]) -> Result<Term, E> {
-                Term::decode(bytes).map_err(E::custom)
-            }
-        }
-        deserializer.deserialize_newtype_struct(TERM, Bytes)
+        deserializer.deserialize_newtype_struct(TERM, TermVisitor)
     }
 }
 
-macro_rules! terms {
-    ($($type:ident),*) => { $(
+/// A visitor that first receives the newtype struct, and then the encoded term inside it.
+struct TermVisitor;
+
+impl<'de> Visitor<'de> for TermVisitor {
+    type Value = Term;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(
+            "an Erlang term (not supported inside types that use `flatten`, `tag` or `untagged`)",
+        )
+    }
+
+    fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<Term, D::Error> {
+        deserializer.deserialize_bytes(self)
+    }
+
+    fn visit_bytes<E: serde::de::Error>(self, bytes: &[u8]) -> Result<Term, E> {
+        Term::decode(bytes).map_err(E::custom)
+    }
+}
+
+/// Implements `Serialize`, `Deserialize` and `Display` for a type through the variant of [`Term`]
+/// that has the same name.
+macro_rules! impl_through_term {
+    ($type:ident) => {
         impl Serialize for $type {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 Term::$type(self.clone()).serialize(serializer)
             }
         }
+
         impl<'de> Deserialize<'de> for $type {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
                 match Term::deserialize(deserializer)? {
                     Term::$type(value) => Ok(value),
-                    other => Err(serde::de::Error::custom(format_args!("{other} is not a {}", stringify!($type)))),
+                    other => Err(serde::de::Error::custom(format_args!(
+                        "{other} is not a {}",
+                        stringify!($type)
+                    ))),
                 }
             }
         }
+
         impl fmt::Display for $type {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 Term::$type(self.clone()).fmt(f)
             }
         }
-    )* };
+    };
 }
-terms!(Pid, Reference);
+
+impl_through_term!(Pid);
+impl_through_term!(Reference);

@@ -11,7 +11,8 @@ fn problem(bytes: &[u8]) -> String {
     if let [tag::VERSION, rest @ ..] = bytes
         && rest.first() != Some(&tag::COMPRESSED)
     {
-        let same = error.replace(&DEPTH.to_string(), &DEPTH_OF_VALUES.to_string());
+        // Rust values have a lower limit on their depth than terms.
+        let same = error.replace(&MAX_TERM_DEPTH.to_string(), &MAX_VALUE_DEPTH.to_string());
         assert_eq!(
             super::super::decode::<Vec<String>>(rest)
                 .unwrap_err()
@@ -76,21 +77,21 @@ fn nested_terms_have_a_limit() {
         let nested = |levels| [&[131][..], &opening.repeat(levels), &[106, 106]].concat();
         assert_eq!(
             problem(&nested(1_000_000)),
-            Problem::Deep(DEPTH).to_string()
+            Problem::Deep(MAX_TERM_DEPTH).to_string()
         );
         assert_eq!(
-            problem(&nested(DEPTH + 1)),
-            Problem::Deep(DEPTH).to_string()
+            problem(&nested(MAX_TERM_DEPTH + 1)),
+            Problem::Deep(MAX_TERM_DEPTH).to_string()
         );
     }
     // Terms at the maximum depth must not overflow the stack of a thread.
     let chain = |levels| (0..levels).fold(Chain::End, |chain, _| Chain::Link(Box::new(chain)));
-    let deepest = term(&chain(DEPTH));
-    assert_eq!(deepest.to_string().matches("link").count(), DEPTH);
+    let deepest = term(&chain(MAX_TERM_DEPTH));
+    assert_eq!(deepest.to_string().matches("link").count(), MAX_TERM_DEPTH);
     assert_eq!(deepest, deepest.clone());
     assert_eq!(
         deepest.get::<Chain>().unwrap_err().to_string(),
-        Problem::Deep(DEPTH_OF_VALUES).to_string()
+        Problem::Deep(MAX_VALUE_DEPTH).to_string()
     );
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -99,7 +100,7 @@ fn nested_terms_have_a_limit() {
         one: Option<Box<Tree>>,
         more: Vec<Tree>,
     }
-    let tree = (0..DEPTH_OF_VALUES / 2).fold(None, |one, _| {
+    let tree = (0..MAX_VALUE_DEPTH / 2).fold(None, |one, _| {
         let tree = Tree {
             name: String::new(),
             one,
@@ -115,7 +116,7 @@ fn nested_terms_have_a_limit() {
         term(&tree).get::<Option<Box<Tree>>>().is_err(),
         "three levels each"
     );
-    let tree = (0..DEPTH_OF_VALUES).fold(None, |one, _| {
+    let tree = (0..MAX_VALUE_DEPTH).fold(None, |one, _| {
         Some(Box::new(Tree {
             name: String::new(),
             one,

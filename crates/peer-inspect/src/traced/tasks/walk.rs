@@ -10,14 +10,16 @@
 //!     join!(put(), sync());    // `put` waits for a lock, and `sync` for a reply or a timeout
 //! }
 //!
-//! event           frames         holdings    waits           branch
-//! enter serve     serve          socket
-//! enter put       serve, put     socket      lock
-//! leave put       serve          socket                      put: lock; holds the socket
-//! enter sync      serve, sync    socket      reply, timer
-//! leave sync      serve          socket                      sync: reply, with a timeout; the same
-//! leave serve                                                none, because it has inner branches
+//! after          frames         holdings    waits           new branch
+//! enter serve    serve          socket
+//! enter put      serve, put     socket      lock
+//! leave put      serve          socket                      `put` waits for a lock
+//! enter sync     serve, sync    socket      reply, timer
+//! leave sync     serve          socket                      `sync` waits for a reply, with timeout
+//! leave serve                                               none, because it has inner branches
 //! ```
+//!
+//! Both branches have the frame of `serve`, and hold its socket.
 
 use std::collections::HashMap;
 use std::ptr;
