@@ -58,11 +58,6 @@ impl<'de> Deserializer<'de> {
         )))
     }
 
-    /// Reads the next term if it is an atom, and returns whether it was one that `is_wanted`.
-    fn read_atom_that(&mut self, is_wanted: impl FnOnce(&str) -> bool) -> bool {
-        self.reader.atom().is_ok_and(|atom| is_wanted(&atom))
-    }
-
     /// Reads the tail of a list whose items have been read.
     fn expect_end_of_list(&mut self) -> Result<()> {
         match self.reader.next()? {
@@ -313,8 +308,8 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
         match self.next_token()? {
             Token::Atom(atom) if is_none(&atom) => return visitor.visit_none(),
             Token::Tuple(2) => {
-                let is_wrapper = self.read_atom_that(|atom| atom == "some");
-                if !is_wrapper {
+                let first_item = self.reader.atom();
+                if !first_item.is_ok_and(|atom| atom == "some") {
                     self.unread_token();
                 }
             }
@@ -398,8 +393,8 @@ impl<'de> serde::Deserializer<'de> for &mut Deserializer<'de> {
     ) -> Result<V::Value> {
         let token = self.next_token()?;
         if token == Token::Tuple(fields.len() + 1) {
-            let is_record = self.read_atom_that(|atom| atom_matches_name(atom, name));
-            if is_record {
+            let first_item = self.reader.atom();
+            if first_item.is_ok_and(|atom| atom_matches_name(&atom, name)) {
                 return self.visit_items(Items::Terms(fields.len()), visitor);
             }
         }

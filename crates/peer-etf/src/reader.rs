@@ -526,7 +526,8 @@ impl<'a> Reader<'a> {
     pub(super) fn find_duplicate_key(mut self) -> Result<Option<&'a [u8]>, Problem> {
         let mut keys = Vec::new();
         while !self.0.is_empty() {
-            if let Some(_integer) = self.take_small_integer() {
+            let integer = self.take_small_integer();
+            if integer.is_some() {
                 continue;
             }
             let Token::Map(pairs @ 2..) = self.next()? else {

@@ -8,7 +8,7 @@
 //! 4. `findings` runs steps 2 and 3, and gathers their results as the evidence for a report.
 //!
 //! Beside these steps, `missing` compares the actors of equal nodes, `listing` groups the actors of
-//! a node for the saved stacks, and `signs` decides quickly whether an inspection is worth its time.
+//! a node for the saved stacks, and `signs` decides quickly whether an inspection is needed.
 
 mod chains;
 mod cycles;
