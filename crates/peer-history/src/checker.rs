@@ -80,13 +80,18 @@ pub trait Checker: Sized + 'static {
 /// An operation with the request and reply types of the checker `C`.
 pub type Op<C> = Operation<<C as Checker>::Input, <C as Checker>::Output>;
 
+/// Whether the operation succeeded, and changed the state.
+pub(super) fn is_acknowledged_change<C: Checker>(operation: &Op<C>) -> bool {
+    operation.is_ok() && C::changes(&operation.input, operation.output())
+}
+
 /// The step, memory and time limits for checking one key.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
     pub(crate) steps: usize,
     pub(crate) bytes: usize,
     pub(crate) deadline: Deadline,
-    /// As in `Limits`.
+    /// Whether the test ended before its check. See `Limits::is_cut_short`.
     pub(crate) is_cut_short: bool,
 }
 
@@ -97,16 +102,28 @@ pub enum Finding {
     Valid,
     /// No reply is wrong, but the result proves less than it seems to.
     ValidWithGaps(Vec<CoverageGap>),
-    /// A reply is wrong. `what` is the text that follows the key in the report, such as "is not
-    /// linearizable". `clues` lists the operations to show, starting with the one that got the
-    /// wrong reply.
-    Invalid { what: String, clues: Vec<Clue> },
+    /// A reply is wrong.
+    Invalid {
+        /// The text that follows the key in the report, such as "is not linearizable".
+        problem: String,
+        /// The operations to show, starting with the one that got the wrong reply.
+        clues: Vec<Clue>,
+    },
     /// Transactions show an anomaly.
     Anomalous(Anomaly),
     /// The search used up its steps. A search with more steps may reach a result.
     OutOfSteps,
     /// The check cannot reach a result. The text gives the reason and a remedy.
     Undecided(String),
+}
+
+impl Finding {
+    pub(crate) fn invalid(problem: impl Into<String>, clues: Vec<Clue>) -> Self {
+        Self::Invalid {
+            problem: problem.into(),
+            clues,
+        }
+    }
 }
 
 /// A reason why a valid history proves less than it seems to.
@@ -147,15 +164,31 @@ impl fmt::Display for CoverageGap {
 #[derive(Debug)]
 pub struct Anomaly {
     /// The text that follows "the history" in the report.
-    pub(crate) what: String,
+    pub(crate) problem: String,
     /// The transactions to show. The explanation calls the first one `T1`, and so on.
     pub(crate) transactions: Vec<usize>,
     /// The transaction to mark as the one with the wrong reply.
     pub(crate) wrong: usize,
+    /// The dependencies that contradict each other. The list is empty if the anomaly is no cycle.
     pub(crate) cycle: Vec<TransactionDependency>,
     /// The lines of the explanation that follow those of the cycle.
     pub(crate) sentences: Vec<String>,
 }
 
-/// The index of an operation, and a note on how that operation relates to the wrong reply.
-pub(super) type Clue = (usize, String);
+/// An operation that a counterexample shows.
+#[derive(Debug)]
+pub struct Clue {
+    /// The index of the operation.
+    pub(crate) operation: usize,
+    /// How the operation relates to the wrong reply.
+    pub(crate) note: String,
+}
+
+impl Clue {
+    pub(crate) fn new(operation: usize, note: impl Into<String>) -> Self {
+        Self {
+            operation,
+            note: note.into(),
+        }
+    }
+}

@@ -9,12 +9,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::checker::{Budget, Checker, Clue, Finding, Op};
-use super::explain;
+use super::explain::{self, Explanation};
 use super::operation::Operation;
 use super::verdict::Checked;
 
 /// The maximum number of operations that a counterexample shows.
-const MOST: usize = 50;
+const MAX_SHOWN_NOTES: usize = 50;
 
 /// Records requests of type `I` with replies of type `O`, and has no rules of its own. Check such a
 /// history with `History::check_with`. See [`Counterexample`] for an example.
@@ -36,10 +36,10 @@ where
     type Rules = ();
 
     fn describe(input: &I, output: Option<&O>) -> String {
-        output.map_or_else(
-            || format!("{input:?}"),
-            |output| format!("{input:?} → {output:?}"),
-        )
+        match output {
+            Some(output) => format!("{input:?} → {output:?}"),
+            None => format!("{input:?}"),
+        }
     }
 
     fn check(_: &[&Op<Self>], (): (), _: Budget) -> Finding {
@@ -92,6 +92,21 @@ struct Note {
     is_wrong: bool,
 }
 
+impl Note {
+    fn new<I, O>(operation: &Operation<I, O>, text: impl Display) -> Self {
+        Self {
+            client: operation.client,
+            begin: operation.begin,
+            text: text.to_string(),
+            is_wrong: false,
+        }
+    }
+
+    fn is_about<I, O>(&self, operation: &Operation<I, O>) -> bool {
+        operation.client == self.client && operation.begin == self.begin
+    }
+}
+
 impl Counterexample {
     /// Creates a counterexample without operations. `message` says which rule is violated.
     pub fn new(message: impl Display) -> Self {
@@ -103,67 +118,58 @@ impl Counterexample {
 
     /// Adds an operation, and marks its reply as wrong. The report shows the first 50 operations
     /// that were added.
-    pub fn wrong<I, O>(self, operation: &Operation<I, O>, note: impl Display) -> Self {
-        self.note(operation, note.to_string(), true)
+    pub fn wrong<I, O>(mut self, operation: &Operation<I, O>, note: impl Display) -> Self {
+        self.notes.push(Note {
+            is_wrong: true,
+            ..Note::new(operation, note)
+        });
+        self
     }
 
     /// Adds an operation that helps to explain the wrong reply.
-    pub fn context<I, O>(self, operation: &Operation<I, O>, note: impl Display) -> Self {
-        self.note(operation, note.to_string(), false)
-    }
-
-    fn note<I, O>(mut self, operation: &Operation<I, O>, text: String, is_wrong: bool) -> Self {
-        self.notes.push(Note {
-            client: operation.client,
-            begin: operation.begin,
-            text,
-            is_wrong,
-        });
+    pub fn context<I, O>(mut self, operation: &Operation<I, O>, note: impl Display) -> Self {
+        self.notes.push(Note::new(operation, note));
         self
     }
 }
 
-/// Turns the result of the user's check of `all` into a verdict. `offset` is added to all times in
-/// the result.
+/// Turns the result of the user's check of `operations` into a verdict. `offset` is added to all
+/// times in the result.
 pub fn decide_with<C: Checker>(
-    all: &[Op<C>],
+    operations: &[Op<C>],
     result: Result<(), Counterexample>,
     offset: Duration,
 ) -> Checked {
     let Err(Counterexample { message, notes }) = result else {
-        return Checked::unless_vacuous::<C>(all, Vec::new());
+        return Checked::valid_unless_vacuous::<C>(operations, Vec::new());
     };
-    let index = |note: &Note| {
-        all.iter()
-            .position(|it| (it.client, it.begin) == (note.client, note.begin))
-    };
-    let shown: Vec<_> = notes
-        .iter()
-        .take(MOST)
-        .filter_map(|note| Some((index(note)?, note)))
-        .collect();
-    let clues: Vec<Clue> = shown
-        .iter()
-        .map(|(index, note)| (*index, note.text.clone()))
-        .collect();
-    let is_wrong = |row| {
-        shown
-            .iter()
-            .any(|(index, note)| *index == row && note.is_wrong)
-    };
-    let rows =
-        explain::counterexample::<C>(&all.iter().collect::<Vec<_>>(), &clues, is_wrong, offset);
-    let mut text = message.clone() + &explain::table(&rows);
-    if notes.len() > shown.len() {
-        text += &format!("\n{} more are left out", notes.len() - shown.len());
+
+    let mut clues = Vec::new();
+    let mut wrong_operations = Vec::new();
+    for note in notes.iter().take(MAX_SHOWN_NOTES) {
+        let Some(index) = operations.iter().position(|other| note.is_about(other)) else {
+            continue;
+        };
+        clues.push(Clue::new(index, &note.text));
+        if note.is_wrong {
+            wrong_operations.push(index);
+        }
     }
-    let headline = message.lines().next().unwrap_or_default().to_owned();
-    Checked::invalid((
-        text,
-        HistoryViolation {
-            headline,
-            rows,
-            cycle: Vec::new(),
-        },
-    ))
+
+    let operations: Vec<&Op<C>> = operations.iter().collect();
+    let is_wrong = |index| wrong_operations.contains(&index);
+    let rows = explain::clue_rows::<C>(&operations, &clues, is_wrong, offset);
+
+    let mut text = format!("{message}{}", explain::format_table(&rows));
+    let left_out = notes.len() - clues.len();
+    if left_out > 0 {
+        text += &format!("\n{left_out} more are left out");
+    }
+
+    let violation = HistoryViolation {
+        headline: message.lines().next().unwrap_or_default().to_owned(),
+        rows,
+        cycle: Vec::new(),
+    };
+    Checked::invalid(Explanation { text, violation })
 }

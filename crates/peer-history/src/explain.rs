@@ -11,121 +11,172 @@ use super::operation::Outcome;
 
 /// The maximum number of characters shown for a request and its reply. Transactions are shown
 /// whole.
-const LONGEST: usize = 60;
+const MAX_TEXT_CHARS: usize = 60;
+/// How many characters a shortened text keeps from its beginning.
+const HEAD_CHARS: usize = MAX_TEXT_CHARS / 3;
+/// How many characters a shortened text keeps from its end, or from around a difference.
+const EXCERPT_CHARS: usize = MAX_TEXT_CHARS - HEAD_CHARS;
+/// How many characters of such an excerpt come before the difference.
+const CHARS_BEFORE_DIFFERENCE: usize = EXCERPT_CHARS / 4;
+
+/// Why a history is invalid, as text for the test's error and as data for the report.
+pub(super) struct Explanation {
+    pub(super) text: String,
+    pub(super) violation: HistoryViolation,
+}
+
+/// Explains a wrong reply among the `operations` of one key. The first of the `clues` is the
+/// operation with that reply. `offset` is added to all times.
+pub(super) fn explain_wrong_reply<C: Checker>(
+    operations: &[&Op<C>],
+    headline: String,
+    clues: &[Clue],
+    offset: Duration,
+) -> Explanation {
+    let is_wrong = |index| index == clues[0].operation;
+    let rows = clue_rows::<C>(operations, clues, is_wrong, offset);
+    let text = format!(
+        "{headline}\n{} of its {} operations:{}",
+        rows.len(),
+        operations.len(),
+        format_table(&rows)
+    );
+
+    let violation = HistoryViolation {
+        headline,
+        rows,
+        cycle: Vec::new(),
+    };
+    Explanation { text, violation }
+}
+
+/// Explains an anomaly of transactions. `offset` is added to all times.
+pub(super) fn explain_anomaly<C: Checker>(
+    operations: &[&Op<C>],
+    anomaly: Anomaly,
+    offset: Duration,
+) -> Explanation {
+    let mut rows = Vec::new();
+    for (position, &index) in anomaly.transactions.iter().enumerate() {
+        let mut row = operation_row::<C>(operations[index], offset, None);
+        row.label = Some(transaction_label(position));
+        if index == anomaly.wrong {
+            row.kind = OperationSpanKind::Wrong;
+        }
+        rows.push(row);
+    }
+
+    let headline = format!("the history {}", anomaly.problem);
+    let mut text = format!("{headline}{}", format_table(&rows));
+    let dependency_lines = anomaly.cycle.iter().map(|dependency| &dependency.text);
+    for line in dependency_lines.chain(&anomaly.sentences) {
+        text.push('\n');
+        text.push_str(line);
+    }
+
+    // The violation has no field for the sentences. Unless it has a cycle that explains the
+    // anomaly, the wrong row carries the explanation as its note.
+    if anomaly.cycle.is_empty() {
+        let wrong_rows = rows
+            .iter_mut()
+            .filter(|row| row.kind == OperationSpanKind::Wrong);
+        for (row, sentence) in wrong_rows.zip(anomaly.sentences) {
+            row.note = sentence;
+        }
+    }
+    rows.sort_by_key(|row| row.begin);
+
+    let violation = HistoryViolation {
+        headline,
+        rows,
+        cycle: anomaly.cycle,
+    };
+    Explanation { text, violation }
+}
+
+/// Returns the name of the transaction at this position of a counterexample: `T1`, `T2` and so on.
+pub(super) fn transaction_label(position: usize) -> String {
+    format!("T{}", position + 1)
+}
 
 /// Returns a row for each operation that the clues refer to, ordered by start time. `offset` is
 /// added to all times.
-pub(super) fn counterexample<C: Checker>(
+pub(super) fn clue_rows<C: Checker>(
     operations: &[&Op<C>],
     clues: &[Clue],
     is_wrong: impl Fn(usize) -> bool,
     offset: Duration,
 ) -> Vec<OperationSpan> {
-    let mut notes = BTreeMap::<usize, Vec<&str>>::new();
-    clues
-        .iter()
-        .for_each(|(index, note)| notes.entry(*index).or_default().push(note));
-    let text = |index: &usize| C::describe(&operations[*index].input, operations[*index].output());
-    let wrong = notes
-        .keys()
-        .find(|index| is_wrong(**index))
-        .map(text)
-        .unwrap_or_default();
-    let difference = notes
-        .keys()
-        .filter_map(|index| first_difference(&secrets::mask(&wrong), &secrets::mask(&text(index))))
-        .max();
-    let noted = |(index, notes): (usize, Vec<&str>)| OperationSpan {
-        note: notes.join("; "),
-        ..row::<C>(operations[index], is_wrong(index), offset, difference)
-    };
-    notes.into_iter().map(noted).collect()
-}
-
-/// Returns the explanation of an anomaly, and its evidence.
-pub(super) fn anomaly<C: Checker>(
-    operations: &[&Op<C>],
-    anomaly: Anomaly,
-    offset: Duration,
-) -> (String, HistoryViolation) {
-    let Anomaly {
-        what,
-        transactions,
-        wrong,
-        cycle,
-        sentences,
-    } = anomaly;
-    let labelled = |(at, index): (usize, &usize)| OperationSpan {
-        label: Some(label(at)),
-        ..row::<C>(operations[*index], *index == wrong, offset, None)
-    };
-    let mut rows: Vec<OperationSpan> = transactions.iter().enumerate().map(labelled).collect();
-    let headline = format!("the history {what}");
-    let lines = cycle
-        .iter()
-        .map(|dependency| &dependency.text)
-        .chain(&sentences);
-    let text = lines.fold(format!("{headline}{}", table(&rows)), |text, line| {
-        text + "\n" + line
-    });
-    if cycle.is_empty() {
-        let wrong = rows
-            .iter_mut()
-            .filter(|row| row.kind == OperationSpanKind::Wrong);
-        wrong
-            .zip(sentences)
-            .for_each(|(row, sentence)| row.note = sentence);
+    let mut notes_by_operation = BTreeMap::<usize, Vec<&str>>::new();
+    for clue in clues {
+        let notes = notes_by_operation.entry(clue.operation).or_default();
+        notes.push(&clue.note);
     }
-    rows.sort_by_key(|row| row.begin);
-    (
-        text,
-        HistoryViolation {
-            headline,
-            rows,
-            cycle,
-        },
-    )
+
+    // Long texts are shortened. Find where they differ from that of the wrong operation, so that
+    // this part is kept. Of several differences, the one after the longest common prefix is used.
+    let shown = || notes_by_operation.keys().copied();
+    let wrong_text = shown()
+        .find(|index| is_wrong(*index))
+        .map(|index| describe::<C>(operations[index]))
+        .unwrap_or_default();
+    let difference = shown()
+        .filter_map(|index| first_difference(&wrong_text, &describe::<C>(operations[index])))
+        .max();
+
+    let mut rows = Vec::new();
+    for (index, notes) in notes_by_operation {
+        let mut row = operation_row::<C>(operations[index], offset, difference);
+        row.note = notes.join("; ");
+        if is_wrong(index) {
+            row.kind = OperationSpanKind::Wrong;
+        }
+        rows.push(row);
+    }
+    rows
 }
 
-/// Returns the name of the transaction with this index in a counterexample.
-pub(super) fn label(index: usize) -> String {
-    format!("T{}", index + 1)
-}
-
-fn row<C: Checker>(
+/// Returns a row without a label or a note. See [`shorten`] for `difference`.
+fn operation_row<C: Checker>(
     operation: &Op<C>,
-    is_wrong: bool,
     offset: Duration,
     difference: Option<usize>,
 ) -> OperationSpan {
     let kind = match operation.outcome {
-        _ if is_wrong => OperationSpanKind::Wrong,
         Outcome::Ok(_) => OperationSpanKind::Ok,
         Outcome::Fail(_) => OperationSpanKind::Fail,
         Outcome::Unknown(_) => OperationSpanKind::Unknown,
     };
-    let request = C::describe(&operation.input, operation.output());
+
+    let mut text = describe::<C>(operation);
+    if !C::SPANS_KEYS {
+        text = shorten(&text, difference);
+    }
+    text += &shorten(&describe_error(&operation.outcome), None);
+
     OperationSpan {
         kind,
         begin: operation.begin + offset,
         end: operation.end + offset,
         client: operation.client,
         label: None,
-        text: if C::SPANS_KEYS {
-            request
-        } else {
-            shortened(&request, difference)
-        } + &shortened(&problem(&operation.outcome), None),
+        text,
         note: String::new(),
     }
 }
 
 /// Formats the request with its reply or error, without shortening.
 pub fn in_full<C: Checker>(operation: &Op<C>) -> String {
-    C::describe(&operation.input, operation.output()) + &problem(&operation.outcome)
+    describe::<C>(operation) + &describe_error(&operation.outcome)
 }
 
-fn problem<O>(outcome: &Outcome<O>) -> String {
+/// Formats the request, with its reply if it has one.
+fn describe<C: Checker>(operation: &Op<C>) -> String {
+    C::describe(&operation.input, operation.output())
+}
+
+/// Returns the text that follows a request that did not succeed.
+fn describe_error<O>(outcome: &Outcome<O>) -> String {
     match outcome {
         Outcome::Ok(_) => String::new(),
         Outcome::Fail(why) => format!(" (failed: {why})"),
@@ -134,30 +185,40 @@ fn problem<O>(outcome: &Outcome<O>) -> String {
     }
 }
 
-/// The position of the first character in which two texts differ.
-fn first_difference(a: &str, b: &str) -> Option<usize> {
-    a.chars().zip(b.chars()).position(|(a, b)| a != b)
+/// Returns the position of the first character in which two texts differ. Like [`shorten`], it
+/// counts the characters after masking secrets.
+fn first_difference(one: &str, other: &str) -> Option<usize> {
+    let one = secrets::mask(one);
+    let other = secrets::mask(other);
+    one.chars().zip(other.chars()).position(|(a, b)| a != b)
 }
 
-/// Removes the middle of a long text. If the character at `difference` is there, keeps the part
-/// around it instead of the end.
-fn shortened(text: &str, difference: Option<usize>) -> String {
+/// Masks the secrets in a text, and shortens a long text to its head and an excerpt. The excerpt is
+/// the end of the text, unless another part is needed to show the character at `difference`.
+fn shorten(text: &str, difference: Option<usize>) -> String {
     let text = secrets::mask(text);
-    let (all, head, rest) = (Vec::from_iter(text.chars()), LONGEST / 3, LONGEST * 2 / 3);
-    if all.len() <= LONGEST {
+    let chars: Vec<char> = text.chars().collect();
+    if chars.len() <= MAX_TEXT_CHARS {
         return text.into_owned();
     }
-    let last = all.len() - rest;
-    let from = difference
-        .filter(|at| *at >= head)
-        .map_or(last, |at| (at - rest / 4).clamp(head, last));
-    let gap = |has_gap: bool| has_gap.then_some(&'…');
-    all[..head]
-        .iter()
-        .chain(gap(from > head))
-        .chain(&all[from..from + rest])
-        .chain(gap(from < last))
-        .collect()
+
+    let latest_start = chars.len() - EXCERPT_CHARS;
+    let excerpt_start = match difference {
+        Some(position) if position >= HEAD_CHARS => {
+            (position - CHARS_BEFORE_DIFFERENCE).clamp(HEAD_CHARS, latest_start)
+        }
+        _ => latest_start,
+    };
+
+    let mut shortened = String::from_iter(&chars[..HEAD_CHARS]);
+    if excerpt_start > HEAD_CHARS {
+        shortened.push('…');
+    }
+    shortened.extend(&chars[excerpt_start..excerpt_start + EXCERPT_CHARS]);
+    if excerpt_start < latest_start {
+        shortened.push('…');
+    }
+    shortened
 }
 
 /// Formats the start and end times of an operation in seconds, padded to line up in a table.
@@ -170,35 +231,32 @@ pub fn times(begin: Duration, end: Duration) -> String {
 }
 
 /// Formats the rows as a table. Each row is one line, preceded by a line break.
-pub(crate) fn table(rows: &[OperationSpan]) -> String {
-    let noted = rows.iter().filter(|row| !row.note.is_empty());
-    let width = noted
+pub(super) fn format_table(rows: &[OperationSpan]) -> String {
+    // The padding only lines up the notes, so rows without a note do not widen it.
+    let text_width = rows
+        .iter()
+        .filter(|row| !row.note.is_empty())
         .map(|row| row.text.chars().count())
         .max()
         .unwrap_or_default();
-    let line = |OperationSpan {
-                    kind,
-                    begin,
-                    end,
-                    client,
-                    label,
-                    text,
-                    note,
-                }: &OperationSpan| {
-        let mark = if *kind == OperationSpanKind::Wrong {
-            '>'
-        } else {
-            ' '
-        };
-        let label = label
-            .as_ref()
-            .map(|label| format!("{label}: "))
-            .unwrap_or_default();
-        let line = format!(
-            "\n{mark}{}  client {client:<2} {label}{text:<width$}  {note}",
-            times(*begin, *end)
-        );
-        line.trim_end().to_owned()
+    rows.iter().map(|row| format_row(row, text_width)).collect()
+}
+
+fn format_row(row: &OperationSpan, text_width: usize) -> String {
+    let mark = if row.kind == OperationSpanKind::Wrong {
+        '>'
+    } else {
+        ' '
     };
-    rows.iter().map(line).collect()
+    let times = times(row.begin, row.end);
+    let label = match &row.label {
+        Some(label) => format!("{label}: "),
+        None => String::new(),
+    };
+
+    let line = format!(
+        "\n{mark}{times}  client {:<2} {label}{:<text_width$}  {}",
+        row.client, row.text, row.note
+    );
+    line.trim_end().to_owned()
 }

@@ -7,6 +7,15 @@
 //! This crate does no I/O, and reads the clock only to enforce the time limit of a check. Recording
 //! the operations of a running test is the job of `peer-faults`. Use this crate only through
 //! `peer::history`: its own interface changes without notice.
+//!
+//! Each algorithm is explained at the top of its module:
+//!
+//! | checker | modules |
+//! |---|---|
+//! | [`Registers`], [`KeyValue`], a [`Model`] | `search`, and the state machines in `registers`, `key_value` and `model` |
+//! | [`Set`] | `set` and `durability` |
+//! | [`Log`] | `log::records` and `durability` |
+//! | [`Lists`] | `lists` |
 
 mod checker;
 mod custom;
@@ -18,6 +27,7 @@ mod linearizable;
 mod lists;
 mod log;
 mod model;
+mod numbering;
 mod operation;
 mod periods;
 mod registers;
@@ -25,6 +35,7 @@ mod search;
 mod set;
 #[cfg(test)]
 mod tests;
+mod vacuous;
 mod verdict;
 
 pub use checker::{Checker, Op};

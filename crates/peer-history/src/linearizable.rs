@@ -1,130 +1,114 @@
 //! Code shared by all linearizability checkers: it prepares the search, and picks the operations of
-//! a counterexample.
+//! a counterexample. The module `search` explains the algorithm.
 
-use std::collections::{BTreeSet, HashMap};
-use std::hash::Hash;
-use std::time::Duration;
+use std::collections::BTreeSet;
 
 use super::checker::{Budget, Clue, Finding};
 use super::operation::Operation;
-use super::search::{Call, Machine, Searched, StateId, search};
+use super::search::{ActionId, Call, NO_REPLY, SearchResult, StateId, StateMachine, search};
 
 /// How many concurrent operations a counterexample shows.
-const CONCURRENT: usize = 3;
-
-/// Assigns consecutive numbers to distinct values, starting at 0.
-pub(super) struct Numbering<T> {
-    numbers: HashMap<T, usize>,
-    pub(super) values: Vec<T>,
-}
-
-impl<T: Clone + Eq + Hash> Numbering<T> {
-    pub(super) fn new() -> Self {
-        Self {
-            numbers: HashMap::new(),
-            values: Vec::new(),
-        }
-    }
-
-    pub(super) fn add(&mut self, value: T) -> usize {
-        *self.numbers.entry(value).or_insert_with_key(|value| {
-            self.values.push(value.clone());
-            self.values.len() - 1
-        })
-    }
-
-    pub(super) fn get(&self, value: &T) -> Option<usize> {
-        self.numbers.get(value).copied()
-    }
-}
+const MAX_CONCURRENT_CLUES: usize = 3;
 
 /// A state machine for the operations of one key. Its methods identify operations by index.
-pub(super) trait Translation: Machine {
+pub(super) trait KeyMachine: StateMachine {
+    /// Whether the operation leaves the state unchanged whenever its reply is correct.
     fn is_read(&self, operation: usize) -> bool;
 
-    /// Returns the number of the state machine action that models an operation. Returns `None` if
-    /// the search can ignore the operation, because it got no reply and cannot explain any other
-    /// reply.
-    fn action(&mut self, operation: usize) -> Option<usize>;
+    /// Returns the action that models an operation. Returns `None` if the search can ignore the
+    /// operation, because it got no reply and cannot explain any other reply.
+    fn add_action(&mut self, operation: usize) -> Option<ActionId>;
 
     /// Returns the operations that show why the reply of operation `wrong` is impossible in all of
     /// `states`.
     fn clues(&self, wrong: usize, states: &BTreeSet<StateId>) -> Vec<Clue>;
 }
 
+/// Checks that the operations of one key are linearizable.
 pub(super) fn check<I, O>(
     operations: &[&Operation<I, O>],
-    mut machine: impl Translation,
+    mut machine: impl KeyMachine,
     budget: Budget,
 ) -> Finding {
-    let mut calls = Vec::new();
-    for (index, operation) in operations.iter().enumerate() {
-        let is_read = machine.is_read(index);
-        let matters = operation.is_ok() || !is_read && !operation.has_failed();
-        if matters && let Some(action) = machine.action(index) {
-            let end = if operation.is_ok() {
-                operation.end
-            } else {
-                Duration::MAX
-            };
-            calls.push(Call {
-                operation: index,
-                action,
-                is_read,
-                begin: operation.begin,
-                end,
-            });
-        }
-    }
+    let mut calls = prepare_calls(operations, &mut machine);
+
     match search(&mut machine, &mut calls, budget) {
-        Searched::Found => Finding::Valid,
-        Searched::OutOfSteps => Finding::OutOfSteps,
-        Searched::OutOfTime => Finding::Undecided(
+        SearchResult::Linearizable => Finding::Valid,
+        SearchResult::OutOfSteps => Finding::OutOfSteps,
+        SearchResult::OutOfTime => Finding::Undecided(
             "the linearizability search ran out of time; use more keys, fewer clients and unique \
              values, or raise `time_limit`"
                 .to_owned(),
         ),
-        Searched::OutOfMemory => Finding::Undecided(
+        SearchResult::OutOfMemory => Finding::Undecided(
             "the linearizability search ran out of memory; use more keys, fewer clients and unique \
              values, or raise `memory_limit`"
                 .to_owned(),
         ),
-        Searched::Impossible(wrong, states) => {
-            let mut clues = vec![(wrong, "impossible".to_owned())];
+        SearchResult::NotLinearizable { wrong, states } => {
+            let mut clues = vec![Clue::new(wrong, "impossible")];
             clues.extend(machine.clues(wrong, &states));
-            clues.extend(neighbors(operations, &calls, wrong));
-            Finding::Invalid {
-                what: "is not linearizable".to_owned(),
-                clues,
-            }
+            clues.extend(context_clues(operations, &calls, wrong));
+            Finding::invalid("is not linearizable", clues)
         }
     }
+}
+
+/// Returns a call for each operation that has a reply, or that may explain another one's reply.
+fn prepare_calls<I, O>(
+    operations: &[&Operation<I, O>],
+    machine: &mut impl KeyMachine,
+) -> Vec<Call> {
+    let mut calls = Vec::new();
+    for (index, operation) in operations.iter().enumerate() {
+        let is_read = machine.is_read(index);
+        let may_have_changed_state = !is_read && !operation.has_failed();
+        if !operation.is_ok() && !may_have_changed_state {
+            continue;
+        }
+        let Some(action) = machine.add_action(index) else {
+            continue;
+        };
+
+        let end = if operation.is_ok() {
+            operation.end
+        } else {
+            NO_REPLY
+        };
+        calls.push(Call {
+            operation: index,
+            action,
+            is_read,
+            begin: operation.begin,
+            end,
+        });
+    }
+    calls
 }
 
 /// Returns the operations that give context for the wrong reply: the last write and the last read
 /// that ended before the wrong operation began, and some concurrent writes. `calls` must be sorted
 /// by end time.
-fn neighbors<I, O>(operations: &[&Operation<I, O>], calls: &[Call], wrong: usize) -> Vec<Clue> {
+fn context_clues<I, O>(operations: &[&Operation<I, O>], calls: &[Call], wrong: usize) -> Vec<Clue> {
     let Operation { begin, end, .. } = *operations[wrong];
-    let (before, rest) = calls.split_at(calls.partition_point(|call| call.end < begin));
-    let last = |is_read| {
-        before
-            .iter()
-            .filter(|call| call.is_read == is_read)
-            .max_by_key(|call| call.begin)
-    };
-    let last = [
-        (last(false), "the last acknowledged change"),
-        (last(true), "the previous read"),
-    ];
-    let concurrent = rest
+    let (earlier, others) = calls.split_at(calls.partition_point(|call| call.end < begin));
+    let mut clues = Vec::new();
+
+    let earlier_changes = earlier.iter().filter(|call| !call.is_read);
+    if let Some(change) = earlier_changes.max_by_key(|call| call.begin) {
+        clues.push(Clue::new(change.operation, "the last acknowledged change"));
+    }
+
+    let earlier_reads = earlier.iter().filter(|call| call.is_read);
+    if let Some(read) = earlier_reads.max_by_key(|call| call.begin) {
+        clues.push(Clue::new(read.operation, "the previous read"));
+    }
+
+    let concurrent_changes = others
         .iter()
         .filter(|call| !call.is_read && call.operation != wrong && call.begin <= end);
-    let all = last.into_iter().chain(
-        concurrent
-            .take(CONCURRENT)
-            .map(|call| (Some(call), "concurrent")),
-    );
-    all.filter_map(|(call, note)| Some((call?.operation, note.to_owned())))
-        .collect()
+    for change in concurrent_changes.take(MAX_CONCURRENT_CLUES) {
+        clues.push(Clue::new(change.operation, "concurrent"));
+    }
+    clues
 }

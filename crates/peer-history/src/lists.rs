@@ -2,9 +2,30 @@
 //!
 //! It follows the method of Elle (Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from
 //! Experimental Observations", 2020). Each appended value is unique, so a read reveals who wrote
-//! the list, and in which order. `versions` derives that order, `reads` finds the anomalies of
-//! single reads, `dependencies` lists which transaction must come before which, and `cycles` finds
-//! dependencies that contradict each other.
+//! the list, and in which order. From that, the checker infers which transaction must come before
+//! which. If those dependencies form a cycle, no order of the transactions satisfies them all.
+//!
+//! ```text
+//! T1: read x → [], append y 1
+//! T2: read y → [], append x 2
+//! T3: read x → [2], read y → [1]
+//!
+//! T1 before T2    T1 read x without the 2 of T2    (read-write)
+//! T2 before T1    T2 read y without the 1 of T1    (read-write)
+//! T1 before T3    T3 read the 1 of T1              (write-read)
+//! T2 before T3    T3 read the 2 of T2              (write-read)
+//! ```
+//!
+//! T1 and T2 form a cycle, so this history is not serializable. The cycle is a write skew, which
+//! snapshot isolation allows.
+//!
+//! The check has these phases:
+//!
+//! 1. `versions` derives the order of each key's values from its longest read.
+//! 2. `reads` finds the anomalies that show within one key, such as the read of an aborted value.
+//! 3. If there are none, `dependencies` lists which transaction must come before which.
+//! 4. `cycles` finds a cycle of dependencies that the isolation level forbids.
+//! 5. `anomaly` names and explains what was found.
 //!
 //! No established crate checks such histories. The checker infers dependencies, and never searches
 //! for an order. So the order of appends that no read returned stays unknown: deciding it under
@@ -21,13 +42,16 @@ mod tests;
 mod transaction;
 mod versions;
 
+use peer_base::util::timeouts::Deadline;
+
 use self::anomaly::Anomalies;
+use self::dependencies::Dependencies;
 pub use self::transaction::{Isolation, Step};
 use self::versions::Versions;
 use super::checker::{Budget, Checker, CoverageGap, Finding, Op};
 
 /// The estimated memory that the check needs for each transaction and for each step, in bytes.
-const BYTES: usize = 400;
+const BYTES_PER_TRANSACTION_OR_STEP: usize = 400;
 
 /// Checks the isolation of transactions that read lists of numbers, and append to them. Each list
 /// starts empty.
@@ -88,51 +112,68 @@ impl Checker for Lists {
     }
 
     fn check(transactions: &[&Op<Self>], isolation: Isolation, budget: Budget) -> Finding {
-        search(transactions, isolation, budget).unwrap_or_else(Finding::Undecided)
+        check_isolation(transactions, isolation, budget).unwrap_or_else(Finding::Undecided)
     }
 }
 
 /// Returns the finding, or the reason why the history is undecided.
-fn search(
+fn check_isolation(
     transactions: &[&Op<Lists>],
     isolation: Isolation,
     budget: Budget,
 ) -> Result<Finding, String> {
-    if transactions
+    check_memory_limit(transactions, budget.bytes)?;
+    let versions = Versions::new(transactions, &|| check_time_limit(budget.deadline))?;
+
+    let mut anomalies = Anomalies::default();
+    for list in &versions.lists {
+        if let Err(out_of_time) = check_time_limit(budget.deadline) {
+            if anomalies.is_empty() {
+                return Err(out_of_time);
+            }
+            // An anomaly decides the verdict, even if the other keys stay unchecked.
+            break;
+        }
+        reads::check(&versions, list, isolation, &mut anomalies);
+    }
+
+    // Dependencies can be inferred only from reads that agree with each other.
+    if anomalies.is_empty() {
+        let dependencies = Dependencies::infer(&versions, isolation);
+        check_time_limit(budget.deadline)?;
+
+        match cycles::find(&dependencies, isolation) {
+            Some(cycle) => anomalies.add_cycle(&versions, &cycle),
+            None => check_time_limit(budget.deadline)?,
+        }
+    }
+
+    if let Some(anomaly) = anomalies.into_first(isolation) {
+        return Ok(Finding::Anomalous(anomaly));
+    }
+    if versions.lists.iter().all(|list| list.order.is_empty()) {
+        return Ok(Finding::ValidWithGaps(vec![CoverageGap::NothingRead]));
+    }
+    Ok(Finding::Valid)
+}
+
+fn check_memory_limit(transactions: &[&Op<Lists>], max_bytes: usize) -> Result<(), String> {
+    let steps: usize = transactions
         .iter()
-        .map(|transaction| (1 + transaction.input.len()) * BYTES)
-        .sum::<usize>()
-        > budget.bytes
-    {
+        .map(|transaction| transaction.input.len())
+        .sum();
+    let needed_bytes = (transactions.len() + steps) * BYTES_PER_TRANSACTION_OR_STEP;
+    if needed_bytes > max_bytes {
         return Err(
             "the check of the transactions needs more memory; raise `memory_limit`".to_owned(),
         );
     }
-    let in_time = || match budget.deadline.remaining().is_zero() {
-        true => Err("the check of the transactions ran out of time; raise `time_limit`".to_owned()),
-        false => Ok(()),
-    };
-    let (versions, mut anomalies) = (Versions::of(transactions, &in_time)?, Anomalies::default());
-    for list in &versions.lists {
-        match in_time() {
-            Err(_) if !anomalies.is_empty() => break,
-            result => result?,
-        }
-        reads::check(&versions, list, isolation, &mut anomalies);
+    Ok(())
+}
+
+fn check_time_limit(deadline: Deadline) -> Result<(), String> {
+    if deadline.remaining().is_zero() {
+        return Err("the check of the transactions ran out of time; raise `time_limit`".to_owned());
     }
-    if anomalies.is_empty() {
-        let dependencies = dependencies::all(&versions, isolation);
-        in_time()?;
-        match cycles::find(&dependencies, isolation) {
-            Some(cycle) => anomalies.add_cycle(&versions, cycle),
-            None => in_time()?,
-        }
-    }
-    Ok(match anomalies.into_first(isolation) {
-        Some(anomaly) => Finding::Anomalous(anomaly),
-        None if versions.lists.iter().all(|list| list.order.is_empty()) => {
-            Finding::ValidWithGaps(vec![CoverageGap::NothingRead])
-        }
-        None => Finding::Valid,
-    })
+    Ok(())
 }

@@ -1,4 +1,4 @@
-//! The checker for logs, such as queues and streams.
+//! The checker for logs, such as queues and streams. The module `records` explains its algorithm.
 
 mod records;
 mod requests;
@@ -12,13 +12,13 @@ use std::marker::PhantomData;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use self::records::Records;
+use self::records::{MissingRead, Records};
 pub use self::requests::{LogInput, LogOutput};
 use super::checker::{Budget, Checker, Finding, Op};
 use super::durability;
 
 /// How many records of a reply a report lists.
-const LISTED: usize = 3;
+const MAX_SHOWN_RECORDS: usize = 3;
 
 /// Checks that each key is an append-only log, such as a queue, a stream or one partition of a
 /// topic.
@@ -91,14 +91,14 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         };
         match output {
             Some(LogOutput::Appended(Some(offset))) => format!("{request} → offset {offset}"),
-            Some(LogOutput::Records(all)) if all.len() <= LISTED => format!("{request} → {all:?}"),
-            Some(LogOutput::Records(all)) => {
-                format!(
-                    "{request} → {} records, offsets {} to {}",
-                    all.len(),
-                    all[0].0,
-                    all[all.len() - 1].0
-                )
+            Some(LogOutput::Records(records)) if records.len() <= MAX_SHOWN_RECORDS => {
+                format!("{request} → {records:?}")
+            }
+            Some(LogOutput::Records(records)) => {
+                let count = records.len();
+                let (first_offset, _) = records[0];
+                let (last_offset, _) = records[count - 1];
+                format!("{request} → {count} records, offsets {first_offset} to {last_offset}")
             }
             Some(LogOutput::Appended(None)) | None => request,
         }
@@ -113,13 +113,18 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
     }
 
     fn check(operations: &[&Op<Self>], allows_duplicates: bool, budget: Budget) -> Finding {
-        let records = match Records::of(operations, allows_duplicates) {
+        let records = match Records::new(operations, allows_duplicates) {
             Ok(records) => records,
             Err(why) => return Finding::Undecided(why),
         };
-        let is_read = |input: &LogInput<V>| *input == LogInput::Read;
-        records
-            .check(budget.is_cut_short)
-            .unwrap_or_else(|problem| durability::unread::<Self>(operations, is_read, &problem))
+
+        match records.check(budget.is_cut_short) {
+            Ok(finding) => finding,
+            Err(MissingRead(problem)) => durability::undecided_without_read::<Self>(
+                operations,
+                |input| *input == LogInput::Read,
+                &problem,
+            ),
+        }
     }
 }

@@ -1,4 +1,14 @@
 //! Linearizability for a model that the user writes.
+//!
+//! The module `search` needs a state machine with numbered states. Here, a step clones the user's
+//! model, applies the request, and compares the result with the recorded reply. Equal values of the
+//! model get the same number, so the search notices when two orders lead to the same state.
+//!
+//! ```text
+//! state 0, Counter(0)    add 2 → timeout    state 1, Counter(2): without a reply, any result fits
+//! state 1, Counter(2)    add 1 → 3          state 2, Counter(3)
+//! state 0, Counter(0)    add 1 → 3          impossible: the model returns 1
+//! ```
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -9,13 +19,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::checker::{Budget, Checker, Clue, Finding, Op};
-use super::linearizable::{self, Numbering, Translation};
-use super::search::{Machine, StateId};
+use super::linearizable::{self, KeyMachine};
+use super::numbering::Numbering;
+use super::search::{ActionId, StateId, StateMachine};
 
 /// How many of the possible replies a report lists.
-const LISTED: usize = 4;
+const MAX_SHOWN_REPLIES: usize = 4;
 /// The estimated overhead of one state in the tables and the allocator, in bytes.
-const STATE_BYTES: usize = 128;
+const STATE_OVERHEAD_BYTES: usize = 128;
 
 /// A sequential model of your system. A value of this type is the state of one key, and each key
 /// starts with the default value.
@@ -73,10 +84,10 @@ impl<M: Model> Checker for M {
     type Rules = ();
 
     fn describe(input: &Self::Input, output: Option<&Self::Output>) -> String {
-        output.map_or_else(
-            || format!("{input:?}"),
-            |output| format!("{input:?} → {output:?}"),
-        )
+        match output {
+            Some(output) => format!("{input:?} → {output:?}"),
+            None => format!("{input:?}"),
+        }
     }
 
     fn only_reads(input: &Self::Input) -> bool {
@@ -84,96 +95,107 @@ impl<M: Model> Checker for M {
     }
 
     fn check(operations: &[&Op<Self>], (): (), budget: Budget) -> Finding {
-        let mut states = Numbering::new();
-        states.add(Rc::new(M::default()));
-        linearizable::check(
-            operations,
-            Interpreter {
-                operations,
-                states,
-                unknown: Vec::new(),
-                bytes: 0,
-            },
-            budget,
-        )
+        linearizable::check(operations, ModelMachine::<M>::new(operations), budget)
     }
 }
 
 /// Runs a user's model as the state machine of the search. Its actions are operation indices.
-struct Interpreter<'a, M: Model> {
+struct ModelMachine<'a, M: Model> {
     operations: &'a [&'a Op<M>],
     states: Numbering<Rc<M>>,
     /// One operation index for each distinct request that got no reply. All operations that have
-    /// this request and no reply share that index as their action.
-    unknown: Vec<usize>,
-    bytes: usize,
+    /// this request and no reply share that index as their action, which makes them interchangeable
+    /// for the search.
+    unanswered: Vec<usize>,
+    used_bytes: usize,
 }
 
-impl<M: Model> Machine for Interpreter<'_, M> {
-    fn step(&mut self, state: StateId, action: usize) -> Option<StateId> {
-        let (mut model, operation) = (
-            M::clone(&self.states.values[state]),
-            self.operations[action],
-        );
-        let right = model.apply(&operation.input);
-        if operation.output().is_some_and(|output| *output != right) {
+impl<'a, M: Model> ModelMachine<'a, M> {
+    fn new(operations: &'a [&'a Op<M>]) -> Self {
+        let mut states = Numbering::new();
+        states.add(Rc::new(M::default()));
+        Self {
+            operations,
+            states,
+            unanswered: Vec::new(),
+            used_bytes: 0,
+        }
+    }
+
+    /// Returns the state that stands for `model`, and numbers it if it is new.
+    fn add_state(&mut self, model: M) -> StateId {
+        let next_free_state = self.states.values.len();
+        let state = self.states.add(Rc::new(model));
+        if state == next_free_state {
+            self.used_bytes += estimate_bytes::<M>(&self.states.values[state]);
+        }
+        state
+    }
+}
+
+impl<M: Model> StateMachine for ModelMachine<'_, M> {
+    fn step(&mut self, state: StateId, action: ActionId) -> Option<StateId> {
+        let operation = self.operations[action];
+        let mut model = M::clone(&self.states.values[state]);
+
+        let correct_reply = model.apply(&operation.input);
+        if let Some(recorded_reply) = operation.output()
+            && *recorded_reply != correct_reply
+        {
             return None;
         }
-        let known = self.states.values.len();
-        let next = self.states.add(Rc::new(model));
-        if next == known {
-            let mut hashed = ByteCount(0);
-            self.states.values[next].hash(&mut hashed);
-            // Count the hashed bytes twice, because half of a collection's capacity may be unused.
-            self.bytes += STATE_BYTES + size_of::<M>() + 2 * hashed.0;
-        }
-        Some(next)
+        Some(self.add_state(model))
     }
 
-    fn bytes(&self) -> usize {
-        self.bytes
+    fn used_bytes(&self) -> usize {
+        self.used_bytes
     }
 }
 
-impl<M: Model> Translation for Interpreter<'_, M> {
+impl<M: Model> KeyMachine for ModelMachine<'_, M> {
     fn is_read(&self, operation: usize) -> bool {
         M::is_read(&self.operations[operation].input)
     }
 
-    fn action(&mut self, index: usize) -> Option<usize> {
+    fn add_action(&mut self, index: usize) -> Option<ActionId> {
         let operation = self.operations[index];
-        if !operation.is_ok() {
-            match self
-                .unknown
-                .iter()
-                .find(|other| self.operations[**other].input == operation.input)
-            {
-                Some(same) => return Some(*same),
-                None => self.unknown.push(index),
-            }
+        if operation.is_ok() {
+            return Some(index);
         }
+
+        let has_same_request = |other: &&usize| self.operations[**other].input == operation.input;
+        if let Some(&shared_action) = self.unanswered.iter().find(has_same_request) {
+            return Some(shared_action);
+        }
+        self.unanswered.push(index);
         Some(index)
     }
 
     fn clues(&self, wrong: usize, states: &BTreeSet<StateId>) -> Vec<Clue> {
-        let reply = |state: &StateId| {
-            M::clone(&self.states.values[*state]).apply(&self.operations[wrong].input)
-        };
-        let replies: BTreeSet<String> = states
-            .iter()
-            .map(|state| format!("{:?}", reply(state)))
-            .collect();
-        let more = if replies.len() > LISTED {
-            " or …"
-        } else {
-            ""
-        };
-        let listed: Vec<String> = replies.into_iter().take(LISTED).collect();
-        vec![(
-            wrong,
-            format!("the model returns {}{more}", listed.join(" or ")),
-        )]
+        let request = &self.operations[wrong].input;
+        let mut possible_replies = BTreeSet::new();
+        for &state in states {
+            let mut model = M::clone(&self.states.values[state]);
+            let reply = model.apply(request);
+            possible_replies.insert(format!("{reply:?}"));
+        }
+
+        let mut shown: Vec<&str> = possible_replies.iter().map(String::as_str).collect();
+        if shown.len() > MAX_SHOWN_REPLIES {
+            shown.truncate(MAX_SHOWN_REPLIES);
+            shown.push("…");
+        }
+        let note = format!("the model returns {}", shown.join(" or "));
+        vec![Clue::new(wrong, note)]
     }
+}
+
+/// Estimates the memory that one stored state needs, in bytes.
+fn estimate_bytes<M: Model>(model: &M) -> usize {
+    let mut hashed = ByteCount(0);
+    model.hash(&mut hashed);
+    // Count the hashed bytes twice, because half of a collection's capacity may be unused.
+    STATE_OVERHEAD_BYTES + size_of::<M>() + 2 * hashed.0
 }
 
 /// A hasher that only counts the bytes that it receives. Hashing a value with it estimates the

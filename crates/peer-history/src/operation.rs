@@ -47,19 +47,19 @@ impl<I, O> Operation<I, O> {
     /// Creates an operation whose client is waiting for the reply.
     #[doc(hidden)]
     pub fn begun(client: usize, key: &str, input: I, begin: Duration) -> Self {
-        let outcome = Outcome::Unknown(String::new());
         Self {
             client,
             key: key.to_owned(),
             input,
             begin,
             end: begin,
-            outcome,
+            outcome: Outcome::Unknown(String::new()),
             is_final: false,
         }
     }
 
-    /// Whether the operation has ended without success. One that was dropped has not ended.
+    /// Whether the operation has ended without success. An operation whose client still waits, or
+    /// has dropped it, has not ended.
     #[doc(hidden)]
     pub fn is_error(&self) -> bool {
         !self.is_ok() && self.end > self.begin

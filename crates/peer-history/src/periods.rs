@@ -6,55 +6,68 @@ use peer_base::diag::history_evidence::WorkloadPeriod;
 
 use super::operation::{Operation, Outcome};
 
-/// The maximum number of periods.
-const MOST: usize = 200;
-/// The average number of operations in a period, below which a rate would be mostly noise.
-const FEWEST_OPERATIONS: usize = 10;
+const MAX_PERIODS: usize = 200;
 
-/// Divides the time of `all` into equal periods, and counts each operation where it ended. `offset`
-/// is added to all times. The operations must be sorted by start time.
-pub fn periods<I, O>(all: &[Operation<I, O>], offset: Duration) -> Vec<WorkloadPeriod> {
-    let ended = || {
-        all.iter()
-            .filter(|operation| operation.is_ok() || operation.is_error())
-    };
-    let Some((first, end)) = all
-        .first()
-        .zip(ended().map(|operation| operation.end).max())
-    else {
+/// The average number of operations in a period, below which a rate would be mostly noise.
+const MIN_OPERATIONS_PER_PERIOD: usize = 10;
+
+/// Divides the time of `operations` into equal periods, and counts each operation in the period in
+/// which it ended. `offset` is added to all times. The operations must be sorted by start time.
+pub fn periods<I, O>(operations: &[Operation<I, O>], offset: Duration) -> Vec<WorkloadPeriod> {
+    let ended = operations
+        .iter()
+        .filter(|operation| operation.is_ok() || operation.is_error());
+    let Some(end) = ended.clone().map(|operation| operation.end).max() else {
         return Vec::new();
     };
-    let count = (ended().count() / FEWEST_OPERATIONS).clamp(1, MOST);
-    let took = (end - first.begin) / count as u32 + Duration::from_nanos(1);
-    let period = |number| WorkloadPeriod {
-        at: first.begin + offset + took * number as u32,
-        took,
-        ..WorkloadPeriod::default()
-    };
-    let mut periods: Vec<_> = (0..count)
-        .map(|number| (period(number), Vec::new()))
-        .collect();
-    for operation in ended() {
-        let (period, latencies) =
-            &mut periods[((operation.end - first.begin).as_nanos() / took.as_nanos()) as usize];
+    let begin = operations[0].begin;
+
+    let count = (ended.clone().count() / MIN_OPERATIONS_PER_PERIOD).clamp(1, MAX_PERIODS);
+    // With the extra nanosecond, the last operation ends inside the last period, and the length is
+    // never zero.
+    let length = (end - begin) / count as u32 + Duration::from_nanos(1);
+
+    let mut tallies = vec![Tally::default(); count];
+    for operation in ended {
+        let index = (operation.end - begin).as_nanos() / length.as_nanos();
+        tallies[index as usize].add(operation);
+    }
+
+    tallies
+        .into_iter()
+        .enumerate()
+        .map(|(index, tally)| tally.into_period(begin + offset + length * index as u32, length))
+        .collect()
+}
+
+/// The operations that ended in one period.
+#[derive(Clone, Default)]
+struct Tally {
+    /// The latency of each successful operation.
+    latencies: Vec<Duration>,
+    failed: usize,
+    unknown: usize,
+}
+
+impl Tally {
+    fn add<I, O>(&mut self, operation: &Operation<I, O>) {
         match operation.outcome {
-            Outcome::Ok(_) => latencies.push(operation.end - operation.begin),
-            Outcome::Fail(_) => period.fail += 1,
-            Outcome::Unknown(_) => period.unknown += 1,
+            Outcome::Ok(_) => self.latencies.push(operation.end - operation.begin),
+            Outcome::Fail(_) => self.failed += 1,
+            Outcome::Unknown(_) => self.unknown += 1,
         }
     }
-    let with_latencies = |(period, mut latencies): (WorkloadPeriod, Vec<Duration>)| {
-        latencies.sort_unstable();
-        let (median, slowest) = (
-            latencies.get(latencies.len() / 2).copied(),
-            latencies.last().copied(),
-        );
+
+    fn into_period(mut self, begin: Duration, length: Duration) -> WorkloadPeriod {
+        self.latencies.sort_unstable();
         WorkloadPeriod {
-            ok: latencies.len(),
-            median,
-            slowest,
-            ..period
+            at: begin,
+            took: length,
+            ok: self.latencies.len(),
+            fail: self.failed,
+            unknown: self.unknown,
+            median: self.latencies.get(self.latencies.len() / 2).copied(),
+            slowest: self.latencies.last().copied(),
         }
-    };
-    periods.into_iter().map(with_latencies).collect()
+    }
 }

@@ -1,4 +1,20 @@
 //! The linearizability checker for registers with compare-and-set.
+//!
+//! The state of a register is its value. Only the values that some operation read or expected get a
+//! state of their own. No reply can tell the other values apart, so they share the state
+//! [`UNSEEN`]. Each operation then becomes an action on those states:
+//!
+//! ```text
+//! the states are 0 for empty, 1 for "a" and 2 for "c"
+//!
+//! write "a" → done                         Store(1)
+//! write "b" → done                         Store(UNSEEN)
+//! read → "a"                               Swap { from: 1, to: 1 }
+//! compare-and-set "a" to "c" → done        Swap { from: 1, to: 2 }
+//! compare-and-set "c" to "d" → mismatch    ExpectOtherThan(2)
+//! ```
+//!
+//! The module `search` looks for an order of these actions in which each one is possible.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -9,9 +25,10 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::checker::{Budget, Checker, Clue, Finding, Op};
-use super::linearizable::{self, Numbering, Translation};
+use super::linearizable::{self, KeyMachine};
+use super::numbering::Numbering;
 use super::operation::Operation;
-use super::search::{Machine, StateId};
+use super::search::{ActionId, StateId, StateMachine};
 
 /// Checks that each key is a linearizable register, which starts empty.
 ///
@@ -101,34 +118,17 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
     }
 
     fn check(operations: &[&Op<Self>], (): (), budget: Budget) -> Finding {
-        let mut values = Numbering::new();
-        for value in [None].into_iter().chain(
-            operations
-                .iter()
-                .filter_map(|operation| compared(operation)),
-        ) {
-            values.add(value);
-        }
-        let has_mismatch = operations
-            .iter()
-            .any(|operation| matches!(operation.output(), Some(Mismatch)));
-        linearizable::check(
-            operations,
-            Register {
-                operations,
-                values,
-                has_mismatch,
-                actions: Numbering::new(),
-            },
-            budget,
-        )
+        linearizable::check(operations, RegisterMachine::new(operations), budget)
     }
 }
 
 type RegisterOp<V> = Operation<RegisterInput<V>, RegisterOutput<V>>;
 
-/// The value that an operation read or expected.
-fn compared<V>(operation: &RegisterOp<V>) -> Option<Option<&V>> {
+/// What a register holds. `None` is an empty register.
+type Contents<'a, V> = Option<&'a V>;
+
+/// Returns the contents that an operation read or expected.
+fn compared_contents<V>(operation: &RegisterOp<V>) -> Option<Contents<'_, V>> {
     match (&operation.input, operation.output()) {
         (Read, Some(Value(value))) => Some(Some(value)),
         (Read, Some(Empty)) => Some(None),
@@ -137,8 +137,8 @@ fn compared<V>(operation: &RegisterOp<V>) -> Option<Option<&V>> {
     }
 }
 
-/// The value that an operation tried to store.
-fn written<V>(operation: &RegisterOp<V>) -> Option<Option<&V>> {
+/// Returns the contents that an operation tried to store.
+fn written_contents<V>(operation: &RegisterOp<V>) -> Option<Contents<'_, V>> {
     match &operation.input {
         Write(value) | CompareAndSet(_, value) => Some(Some(value)),
         Delete => Some(None),
@@ -152,82 +152,117 @@ const UNSEEN: StateId = StateId::MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum RegisterAction {
+    /// Leads from any state to this one.
     Store(StateId),
-    /// Changes the state from the first value to the second. The action is impossible if the
-    /// current state is not the first value. A read is modelled as a swap of a value with itself.
-    Swap(StateId, StateId),
-    IsNot(StateId),
+    /// Is possible only in the state `from`. A read is modelled as a swap of a state with itself.
+    Swap { from: StateId, to: StateId },
+    /// Is possible in any state but this one, and changes nothing.
+    ExpectOtherThan(StateId),
     /// The recorded reply does not fit the kind of request, so no state can produce it.
     Impossible,
 }
 
-struct Register<'a, V> {
+struct RegisterMachine<'a, V> {
     operations: &'a [&'a RegisterOp<V>],
-    values: Numbering<Option<&'a V>>,
+    /// The contents of the states other than `UNSEEN`.
+    states: Numbering<Contents<'a, V>>,
+    /// Whether any compare-and-set got the reply `Mismatch`.
     has_mismatch: bool,
     actions: Numbering<RegisterAction>,
 }
 
-impl<V> Machine for Register<'_, V> {
-    fn step(&mut self, state: StateId, action: usize) -> Option<StateId> {
+impl<'a, V: Eq + Hash> RegisterMachine<'a, V> {
+    fn new(operations: &'a [&'a RegisterOp<V>]) -> Self {
+        let mut states = Numbering::new();
+        // The empty register comes first, because the search starts in state 0.
+        states.add(None);
+        for operation in operations {
+            if let Some(contents) = compared_contents(operation) {
+                states.add(contents);
+            }
+        }
+
+        let has_mismatch = operations
+            .iter()
+            .any(|operation| matches!(operation.output(), Some(Mismatch)));
+        Self {
+            operations,
+            states,
+            has_mismatch,
+            actions: Numbering::new(),
+        }
+    }
+
+    /// Returns the state that stands for `contents`, or `UNSEEN` if there are no contents.
+    fn state_of(&self, contents: Option<Contents<'a, V>>) -> StateId {
+        contents
+            .and_then(|contents| self.states.get(&contents))
+            .unwrap_or(UNSEEN)
+    }
+}
+
+impl<V> StateMachine for RegisterMachine<'_, V> {
+    fn step(&mut self, state: StateId, action: ActionId) -> Option<StateId> {
         match self.actions.values[action] {
-            RegisterAction::Store(new) => Some(new),
-            RegisterAction::Swap(old, new) if state == old => Some(new),
-            RegisterAction::IsNot(other) if state != other => Some(state),
-            _ => None,
+            RegisterAction::Store(next_state) => Some(next_state),
+            RegisterAction::Swap { from, to } => (state == from).then_some(to),
+            RegisterAction::ExpectOtherThan(other) => (state != other).then_some(state),
+            RegisterAction::Impossible => None,
         }
     }
 }
 
-impl<V: Eq + Hash> Translation for Register<'_, V> {
+impl<V: Eq + Hash> KeyMachine for RegisterMachine<'_, V> {
     fn is_read(&self, operation: usize) -> bool {
         let operation = self.operations[operation];
-        matches!(
-            (&operation.input, operation.output()),
-            (Read, _) | (_, Some(Mismatch))
-        )
+        matches!(operation.input, Read) || matches!(operation.output(), Some(Mismatch))
     }
 
-    fn action(&mut self, operation: usize) -> Option<usize> {
+    fn add_action(&mut self, operation: usize) -> Option<ActionId> {
         let operation = self.operations[operation];
-        let state = |value: Option<_>| {
-            value
-                .and_then(|value| self.values.get(&value))
-                .unwrap_or(UNSEEN)
+        let old = self.state_of(compared_contents(operation));
+        let new = self.state_of(written_contents(operation));
+
+        // An operation that got no reply, and wrote a value that no operation read or expected,
+        // could only explain a `Mismatch` reply.
+        if !operation.is_ok() && new == UNSEEN && !self.has_mismatch {
+            return None;
+        }
+
+        let action = match (&operation.input, operation.output()) {
+            (Read, Some(Value(_) | Empty)) => RegisterAction::Swap { from: old, to: old },
+            (Write(_) | Delete, Some(Done) | None) => RegisterAction::Store(new),
+            (CompareAndSet(..), Some(Done) | None) => RegisterAction::Swap { from: old, to: new },
+            (CompareAndSet(..), Some(Mismatch)) => RegisterAction::ExpectOtherThan(old),
+            _ => RegisterAction::Impossible,
         };
-        let (old, new) = (state(compared(operation)), state(written(operation)));
-        Some(
-            self.actions
-                .add(match (&operation.input, operation.output()) {
-                    // Skip an operation that got no reply and wrote a value that no operation read
-                    // or expected. Such a write could only explain a `Mismatch` reply, and this key
-                    // has no such reply.
-                    (_, None) if new == UNSEEN && !self.has_mismatch => return None,
-                    (Read, Some(Value(_) | Empty)) => RegisterAction::Swap(old, old),
-                    (Write(_) | Delete, Some(Done) | None) => RegisterAction::Store(new),
-                    (CompareAndSet(..), Some(Done) | None) => RegisterAction::Swap(old, new),
-                    (CompareAndSet(..), Some(Mismatch)) => RegisterAction::IsNot(old),
-                    _ => RegisterAction::Impossible,
-                }),
-        )
+        Some(self.actions.add(action))
     }
 
     fn clues(&self, wrong: usize, _: &BTreeSet<StateId>) -> Vec<Clue> {
-        let (end, Some(value)) = (self.operations[wrong].end, compared(self.operations[wrong]))
-        else {
+        let wrong_operation = self.operations[wrong];
+        let Some(contents) = compared_contents(wrong_operation) else {
             return Vec::new();
         };
-        let is_source = |(index, other): &(usize, &&RegisterOp<V>)| {
-            *index != wrong && other.begin <= end && written(other) == Some(value)
-        };
-        let sources = self.operations.iter().enumerate().filter(is_source);
-        match sources
-            .max_by_key(|(index, other)| (!other.has_failed() && !self.is_read(*index), *index))
-        {
-            Some((source, _)) => vec![(source, "the last write of that value".to_owned())],
-            None if value.is_some() => {
-                vec![(wrong, "no operation had written this value".to_owned())]
+
+        let writes = (0..self.operations.len()).filter(|&index| {
+            let other = self.operations[index];
+            index != wrong
+                && other.begin <= wrong_operation.end
+                && written_contents(other) == Some(contents)
+        });
+        // A write that failed or mismatched is shown only if no other write has these contents.
+        let last_write = writes.max_by_key(|&index| {
+            let may_have_written = !self.operations[index].has_failed() && !self.is_read(index);
+            (may_have_written, index)
+        });
+
+        match last_write {
+            Some(write) => vec![Clue::new(write, "the last write of that value")],
+            None if contents.is_some() => {
+                vec![Clue::new(wrong, "no operation had written this value")]
             }
+            // A register starts empty, so those contents need no write.
             None => Vec::new(),
         }
     }

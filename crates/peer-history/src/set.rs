@@ -1,19 +1,35 @@
 //! The checker for sets. A set must not lose elements, or contain elements that were never added.
+//!
+//! The check needs no search. It first looks for an *invented* element in any read. Such an element
+//! has no add that began before the read ended and may have taken effect. The module `durability`
+//! then looks for lost elements.
+//!
+//! ```text
+//! add 1 → ok
+//! add 2 → timeout
+//! add 3 → failed
+//!
+//! read → [1]       valid: the add of 2 may never take effect
+//! read → [1, 2]    valid
+//! read → [1, 3]    3 is invented
+//! read → [2]       1 is lost, if this is the last read or a final one
+//! ```
 
 use std::collections::HashMap;
 use std::fmt::Debug;
 use std::hash::Hash;
 use std::marker::PhantomData;
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::checker::{Budget, Checker, Finding, Op};
-use super::durability::{self, Durability};
+use super::checker::{Budget, Checker, Clue, Finding, Op};
+use super::durability::{self, Addition, Durability, FullRead};
 use super::operation::Operation;
 
-/// How many invented elements a counterexample shows.
-const LISTED: usize = 4;
+/// How many elements a report lists, both of a reply and of the invented ones.
+const MAX_SHOWN_ELEMENTS: usize = 4;
 
 /// Checks that each key is a set that neither loses nor invents elements.
 ///
@@ -72,7 +88,9 @@ impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
     fn describe(input: &SetInput<T>, output: Option<&Vec<T>>) -> String {
         match (input, output) {
             (SetInput::Add(element), _) => format!("add {element:?}"),
-            (SetInput::Read, Some(all)) if all.len() <= LISTED => format!("read → {all:?}"),
+            (SetInput::Read, Some(all)) if all.len() <= MAX_SHOWN_ELEMENTS => {
+                format!("read → {all:?}")
+            }
             (SetInput::Read, Some(all)) => format!("read → {} elements", all.len()),
             (SetInput::Read, None) => "read".to_owned(),
         }
@@ -87,73 +105,117 @@ impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
     }
 
     fn check(operations: &[&Op<Self>], (): (), budget: Budget) -> Finding {
-        let (mut adds, mut reads) = (Vec::new(), Vec::new());
+        let set = SetOperations::new(operations);
+        set.find_invented_elements()
+            .unwrap_or_else(|| set.check_durability(budget.is_cut_short))
+    }
+}
+
+type SetOp<T> = Operation<SetInput<T>, Vec<T>>;
+
+/// A successful read.
+struct SetRead<'a, T> {
+    /// The index of the operation.
+    operation: usize,
+    elements: &'a [T],
+}
+
+/// The operations of one set, divided into adds and reads.
+struct SetOperations<'a, T> {
+    operations: &'a [&'a SetOp<T>],
+    /// All adds, whatever their outcome.
+    adds: Vec<Addition<'a, T>>,
+    reads: Vec<SetRead<'a, T>>,
+}
+
+impl<'a, T> SetOperations<'a, T>
+where
+    T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static,
+{
+    fn new(operations: &'a [&'a SetOp<T>]) -> Self {
+        let mut adds = Vec::new();
+        let mut reads = Vec::new();
         for (index, operation) in operations.iter().enumerate() {
-            match &operation.input {
-                SetInput::Add(element) => adds.push((index, element)),
-                SetInput::Read => {
-                    reads.extend(operation.output().map(|elements| (index, &elements[..])))
-                }
+            match (&operation.input, operation.output()) {
+                (SetInput::Add(element), _) => adds.push(Addition {
+                    operation: index,
+                    element,
+                }),
+                (SetInput::Read, Some(elements)) => reads.push(SetRead {
+                    operation: index,
+                    elements,
+                }),
+                (SetInput::Read, None) => {}
             }
         }
-        let set = Elements {
+
+        Self {
             operations,
             adds,
             reads,
-        };
-        set.invented()
-            .unwrap_or_else(|| set.lost(budget.is_cut_short))
+        }
     }
-}
 
-/// The adds and the successful reads of a set, each with its index in `operations`.
-struct Elements<'a, T> {
-    operations: &'a [&'a Operation<SetInput<T>, Vec<T>>],
-    adds: Vec<(usize, &'a T)>,
-    reads: Vec<(usize, &'a [T])>,
-}
+    /// Finds the first read with elements that no add can have put into the set.
+    fn find_invented_elements(&self) -> Option<Finding> {
+        let earliest_adds = self.earliest_adds();
 
-impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Elements<'_, T> {
-    fn invented(&self) -> Option<Finding> {
-        let possible = self
+        for read in &self.reads {
+            let read_end = self.operations[read.operation].end;
+            let is_invented = |element: &&T| {
+                earliest_adds
+                    .get(element)
+                    .is_none_or(|add_begin| *add_begin > read_end)
+            };
+            let invented: Vec<&T> = read
+                .elements
+                .iter()
+                .filter(is_invented)
+                .take(MAX_SHOWN_ELEMENTS)
+                .collect();
+
+            if !invented.is_empty() {
+                return Some(self.explain_invented_elements(read, &invented));
+            }
+        }
+        None
+    }
+
+    /// Returns, for each element, the start time of its first add that may have taken effect.
+    fn earliest_adds(&self) -> HashMap<&'a T, Duration> {
+        let mut earliest_adds = HashMap::new();
+        for add in &self.adds {
+            let operation = self.operations[add.operation];
+            if !operation.has_failed() {
+                earliest_adds.entry(add.element).or_insert(operation.begin);
+            }
+        }
+        earliest_adds
+    }
+
+    fn explain_invented_elements(&self, read: &SetRead<'a, T>, invented: &[&T]) -> Finding {
+        let mut clues = vec![Clue::new(read.operation, format!("contains {invented:?}"))];
+
+        // These adds have failed, or began after the read.
+        let attempts = self
             .adds
             .iter()
-            .rev()
-            .filter(|(add, _)| !self.operations[*add].has_failed());
-        let since: HashMap<_, _> = possible
-            .map(|(add, element)| (*element, self.operations[*add].begin))
-            .collect();
-        self.reads.iter().find_map(|&(read, elements)| {
-            let is_invented = |element: &&T| {
-                since
-                    .get(element)
-                    .is_none_or(|since| *since > self.operations[read].end)
-            };
-            let invented: Vec<&T> = elements.iter().filter(is_invented).take(LISTED).collect();
-            (!invented.is_empty()).then(|| {
-                let tried = self
-                    .adds
-                    .iter()
-                    .filter(|(_, element)| invented.contains(element))
-                    .take(LISTED);
-                let mut clues = vec![(read, format!("contains {invented:?}"))];
-                clues.extend(tried.map(|(add, _)| (*add, "is in the reply".to_owned())));
-                Finding::Invalid {
-                    what: "has elements that were not added".to_owned(),
-                    clues,
-                }
-            })
-        })
+            .filter(|add| invented.contains(&add.element));
+        for add in attempts.take(MAX_SHOWN_ELEMENTS) {
+            clues.push(Clue::new(add.operation, "is in the reply"));
+        }
+        Finding::invalid("has elements that were not added", clues)
     }
 
-    fn lost(&self, is_cut_short: bool) -> Finding {
-        let reads = self
-            .reads
-            .iter()
-            .map(|(read, elements)| (*read, elements.iter().collect()));
+    fn check_durability(&self, is_cut_short: bool) -> Finding {
+        let reads = self.reads.iter().map(|read| FullRead {
+            operation: read.operation,
+            elements: read.elements.iter().collect(),
+        });
         let durability = Durability::new(self.operations, "elements", &self.adds, reads.collect());
+
         durability.check(is_cut_short).unwrap_or_else(|| {
-            durability::unread::<Set<T>>(
+            durability::undecided_without_read::<Set<T>>(
                 self.operations,
                 |input| *input == SetInput::Read,
                 "no read succeeded after the last add",

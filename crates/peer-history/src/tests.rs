@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::time::Duration;
 
-use peer_base::diag::history_evidence::{OperationSpanKind, WorkloadPeriod};
+use peer_base::diag::history_evidence::{OperationSpan, OperationSpanKind, WorkloadPeriod};
 
 use super::KeyValueInput::{Append, Get, Put};
 use super::Outcome::{Fail, Ok, Unknown};
@@ -248,12 +248,15 @@ pub(crate) fn explanation(checked: Checked) -> Vec<String> {
     let Verdict::Invalid(why) = checked.verdict else {
         panic!("{:?}", checked.verdict)
     };
-    let lines = why
-        .lines()
-        .map(|line| line.find("s  client").map_or(line, |at| &line[at + 1..]));
-    lines
-        .map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "))
-        .collect()
+    why.lines().map(without_times_and_padding).collect()
+}
+
+fn without_times_and_padding(line: &str) -> String {
+    let after_times = match line.find("s  client") {
+        Some(unit) => &line[unit + 1..],
+        None => line,
+    };
+    after_times.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Client 0 adds 1, the add of 2 by client 1 times out, and the next clients read.
@@ -301,11 +304,15 @@ fn an_incomplete_read_counts_if_it_is_final_or_overlaps_the_last_one() {
         }]
     );
 
-    let (mut repeated, mut overlapping, mut marked) = (history.clone(), history.clone(), history);
+    let mut repeated = history.clone();
     repeated[3].client = 2;
     assert_eq!(check::<Set<u8>>(&repeated).coverage_gaps, []);
+
+    let mut overlapping = history.clone();
     overlapping[2].end = overlapping[3].begin;
     assert_eq!(wrong::<Set<u8>>(&overlapping), Some(2));
+
+    let mut marked = history;
     marked[2].is_final = true;
     assert_eq!(involved(check::<Set<u8>>(&marked)), [0, 2, 3]);
     assert!(
@@ -340,27 +347,25 @@ fn the_retries_of_final_reads_do_not_make_a_history_vacuous() {
             .chain([(Read, Ok(Value(1)))]),
     );
     assert!(matches!(verdict::<Numbers>(&history), Verdict::Vacuous(_)));
-    history[1..]
-        .iter_mut()
-        .for_each(|read| read.is_final = true);
+    for read in &mut history[1..] {
+        read.is_final = true;
+    }
     assert_eq!(verdict::<Numbers>(&history), Verdict::Valid);
 }
 
 #[test]
 fn final_reads_do_not_make_up_for_a_workload_that_failed() {
-    let (reads, finals) = (
-        (0..30).map(|_| (Read, unknown())),
-        (0..30).map(|_| (Read, Ok(Value(1)))),
-    );
+    let reads = (0..30).map(|_| (Read, unknown()));
+    let finals = (0..30).map(|_| (Read, Ok(Value(1))));
     let mut history = sequence(
         [(Write(1), Ok(Done))]
             .into_iter()
             .chain(reads)
             .chain(finals),
     );
-    history[31..]
-        .iter_mut()
-        .for_each(|read| read.is_final = true);
+    for read in &mut history[31..] {
+        read.is_final = true;
+    }
     assert!(
         matches!(verdict::<Numbers>(&history), Verdict::Vacuous(why) if why.contains("1 of 31"))
     );
@@ -506,7 +511,7 @@ fn a_damaged_file_is_refused() {
     );
 }
 
-fn rows(history: &[Op<KeyValue>]) -> Vec<peer_base::diag::history_evidence::OperationSpan> {
+fn rows(history: &[Op<KeyValue>]) -> Vec<OperationSpan> {
     check::<KeyValue>(history).violation.unwrap().rows
 }
 

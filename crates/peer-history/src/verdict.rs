@@ -1,23 +1,25 @@
 //! Computes the verdict for a whole history, one key at a time.
+//!
+//! The keys take turns, each with a limited number of search steps. Otherwise a key that is slow to
+//! check could hide a wrong reply on another key. A key that uses up its steps goes to the end of
+//! the queue, and starts again with more steps.
 
-use std::collections::{HashMap, HashSet, VecDeque};
-use std::hash::Hash;
-use std::mem::discriminant;
+use std::collections::{HashSet, VecDeque};
 use std::time::Duration;
 
 use peer_base::diag::history_evidence::HistoryViolation;
 use peer_base::util::timeouts::Deadline;
 
 use super::checker::{Budget, Checker, CoverageGap, Finding, Op};
-use super::explain;
-use super::operation::Operation;
+use super::explain::{self, Explanation};
+use super::numbering::group_by_key;
+use super::vacuous;
 
-/// The step budget per operation in the first search of a key. Each further search gets [`GROWTH`]
-/// times as many steps.
-const FIRST_STEPS: usize = 256;
-const GROWTH: usize = 8;
-/// At least one out of every `ONE_IN` operations must succeed. Otherwise the verdict is `Vacuous`.
-const ONE_IN: usize = 20;
+/// The number of search steps that a key gets for each of its operations in its first turn.
+const FIRST_STEPS_PER_OPERATION: usize = 256;
+
+/// Each further turn of a key gets this many times the steps of its previous turn.
+const STEP_GROWTH_FACTOR: usize = 8;
 
 /// The result of a check. The string in a variant explains the result for a report. See
 /// [`Model`](super::Model) for an example.
@@ -76,20 +78,52 @@ pub struct Checked {
 }
 
 impl Checked {
-    pub(crate) fn invalid((text, violation): (String, HistoryViolation)) -> Self {
+    pub(super) fn invalid(explanation: Explanation) -> Self {
         Self {
-            verdict: Verdict::Invalid(text),
-            violation: Some(violation),
+            verdict: Verdict::Invalid(explanation.text),
+            violation: Some(explanation.violation),
+            coverage_gaps: Vec::new(),
+        }
+    }
+
+    fn undecided(reason: String) -> Self {
+        Self {
+            verdict: Verdict::Undecided(reason),
+            violation: None,
             coverage_gaps: Vec::new(),
         }
     }
 
     /// Returns the verdict for a history in which no reply is wrong.
-    pub(crate) fn unless_vacuous<C: Checker>(all: &[Op<C>], doubts: Vec<CoverageGap>) -> Self {
+    pub(super) fn valid_unless_vacuous<C: Checker>(
+        operations: &[Op<C>],
+        coverage_gaps: Vec<CoverageGap>,
+    ) -> Self {
+        let verdict = match vacuous::find_reason::<C>(operations) {
+            Some(reason) => Verdict::Vacuous(reason),
+            None => Verdict::Valid,
+        };
         Self {
-            verdict: vacuous::<C>(all).map_or(Verdict::Valid, Verdict::Vacuous),
+            verdict,
             violation: None,
-            coverage_gaps: doubts,
+            coverage_gaps,
+        }
+    }
+}
+
+/// The next attempt to check one key. A checker of transactions gets all keys in one turn.
+struct Turn<'a, C: Checker> {
+    operations: Vec<&'a Op<C>>,
+    steps: usize,
+}
+
+impl<C: Checker> Turn<'_, C> {
+    /// Returns what a report calls the operations of this turn.
+    fn subject(&self) -> String {
+        if C::SPANS_KEYS {
+            "the history".to_owned()
+        } else {
+            format!("key {:?}", self.operations[0].key)
         }
     }
 }
@@ -97,173 +131,91 @@ impl Checked {
 /// Checks a history, whose operations must be sorted by start time. `offset` is added to all times
 /// in the result.
 pub fn decide<C: Checker>(
-    all: &[Op<C>],
+    operations: &[Op<C>],
     rules: C::Rules,
     limits: Limits,
     offset: Duration,
 ) -> Checked {
     let deadline = Deadline::after(limits.time);
-    // Search the keys round-robin, with a limited number of steps per turn. Otherwise a key that is
-    // slow to check could hide a wrong reply on another key.
-    let keys = grouped(all, |operation| (!C::SPANS_KEYS).then_some(&operation.key)).into_iter();
-    let mut turns: VecDeque<_> = keys
-        .map(|operations| (operations.len() * FIRST_STEPS, operations))
-        .collect();
-    let (mut undecided, mut doubts) = (None, Vec::new());
-    while let Some((steps, operations)) = turns.pop_front() {
-        let count = operations.len();
-        let subject = if C::SPANS_KEYS {
-            "the history".to_owned()
-        } else {
-            format!("key {:?}", operations[0].key)
+    let mut turns = first_turns::<C>(operations);
+    let mut first_undecided = None;
+    let mut coverage_gaps = Vec::new();
+
+    while let Some(mut turn) = turns.pop_front() {
+        let budget = Budget {
+            steps: turn.steps,
+            bytes: limits.bytes,
+            deadline,
+            is_cut_short: limits.is_cut_short,
         };
-        match C::check(
-            &operations,
-            rules,
-            Budget {
-                steps,
-                bytes: limits.bytes,
-                deadline,
-                is_cut_short: limits.is_cut_short,
-            },
-        ) {
+
+        match C::check(&turn.operations, rules, budget) {
             Finding::Valid => {}
-            Finding::ValidWithGaps(more) => doubts.extend(more),
-            Finding::OutOfSteps => turns.push_back((steps.saturating_mul(GROWTH), operations)),
-            Finding::Undecided(why) => {
-                undecided.get_or_insert(format!(
-                    "{subject} is undecided, with {count} operations: {why}"
-                ));
+            Finding::ValidWithGaps(gaps) => coverage_gaps.extend(gaps),
+            Finding::OutOfSteps => {
+                turn.steps = turn.steps.saturating_mul(STEP_GROWTH_FACTOR);
+                turns.push_back(turn);
+            }
+            // The other keys are still checked, because one of them may prove the history invalid.
+            Finding::Undecided(reason) => {
+                if first_undecided.is_none() {
+                    first_undecided = Some(format!(
+                        "{} is undecided, with {} operations: {reason}",
+                        turn.subject(),
+                        turn.operations.len()
+                    ));
+                }
             }
             Finding::Anomalous(anomaly) => {
-                return Checked::invalid(explain::anomaly::<C>(&operations, anomaly, offset));
+                let explanation = explain::explain_anomaly::<C>(&turn.operations, anomaly, offset);
+                return Checked::invalid(explanation);
             }
-            Finding::Invalid { what, clues } => {
-                let rows = explain::counterexample::<C>(
-                    &operations,
-                    &clues,
-                    |index| index == clues[0].0,
-                    offset,
-                );
-                let headline = format!("{subject} {what}");
-                let text = format!(
-                    "{headline}\n{} of its {count} operations:{}",
-                    rows.len(),
-                    explain::table(&rows)
-                );
-                return Checked::invalid((
-                    text,
-                    HistoryViolation {
-                        headline,
-                        rows,
-                        cycle: Vec::new(),
-                    },
-                ));
+            Finding::Invalid { problem, clues } => {
+                let headline = format!("{} {problem}", turn.subject());
+                let explanation =
+                    explain::explain_wrong_reply::<C>(&turn.operations, headline, &clues, offset);
+                return Checked::invalid(explanation);
             }
         }
     }
-    match undecided {
-        Some(why) => Checked {
-            verdict: Verdict::Undecided(why),
-            violation: None,
-            coverage_gaps: Vec::new(),
-        },
-        None => Checked::unless_vacuous::<C>(all, once_per_client(doubts)),
+
+    match first_undecided {
+        Some(reason) => Checked::undecided(reason),
+        None => Checked::valid_unless_vacuous::<C>(operations, one_gap_per_client(coverage_gaps)),
     }
 }
 
-/// Keeps only the first doubt about each client, which may have many keys.
-fn once_per_client(mut doubts: Vec<CoverageGap>) -> Vec<CoverageGap> {
-    let mut named = HashSet::new();
-    doubts.retain(
-        |doubt| !matches!(doubt, CoverageGap::IncompleteRead { client, .. } if !named.insert(*client)),
-    );
-    doubts
-}
+/// Returns the first turn of each key, in the order in which the keys were first used.
+fn first_turns<C: Checker>(operations: &[Op<C>]) -> VecDeque<Turn<'_, C>> {
+    let groups = group_by_key(operations, |operation| {
+        if C::SPANS_KEYS {
+            None
+        } else {
+            Some(&operation.key)
+        }
+    });
 
-/// Returns an explanation if the history proves nothing because too few operations succeeded.
-fn vacuous<C: Checker>(all: &[Op<C>]) -> Option<String> {
-    if all.is_empty() {
-        return Some("the history has no operations".to_owned());
-    }
-    let too_few = |operations: Vec<&Op<C>>, which: &str| {
-        let (ok, count) = (
-            operations
-                .iter()
-                .filter(|operation| operation.is_ok())
-                .count(),
-            operations.len(),
-        );
-        // Take the example from the middle of the history. The last operations are not typical,
-        // because the end of the workload cut them off.
-        let example = operations[count / 2..]
-            .iter()
-            .find(|operation| !operation.is_ok());
-        let example = explain::in_full::<C>(example.filter(|_| ok * ONE_IN < count)?);
-        Some(format!(
-            "the history proves nothing: {ok} of {count} {which} succeeded\nfor example: {example}"
-        ))
-    };
-    // The final phase reads every key until it succeeds, so its operations say nothing about the
-    // workload.
-    let workload: Vec<&Op<C>> = all.iter().filter(|operation| !operation.is_final).collect();
-    let kinds = grouped(workload.iter().copied(), |Operation { input, .. }| {
-        (discriminant(input), C::changes(input, None))
-    })
-    .into_iter();
-    let has_reads = all.iter().any(|operation| C::only_reads(&operation.input));
-    let observes = if has_reads {
-        C::only_reads
-    } else {
-        C::observes
-    };
-    let is_observed = all
-        .iter()
-        .any(|operation| operation.is_ok() && observes(&operation.input));
-    too_few(workload.clone(), "operations")
-        .or_else(|| {
-            kinds
-                .filter(|kind| kind.len() >= ONE_IN)
-                .find_map(|kind| too_few(kind, "operations of one kind"))
-        })
-        .or_else(|| {
-            (!is_observed).then(|| "the history proves nothing: no read succeeded".to_owned())
-        })
-        .or_else(|| unchanged::<C>(all))
-}
-
-/// Returns an explanation if no change was acknowledged. Such a history is vacuous: even an empty
-/// store would pass.
-fn unchanged<C: Checker>(all: &[Op<C>]) -> Option<String> {
-    if all
-        .iter()
-        .any(|operation| operation.is_ok() && C::changes(&operation.input, operation.output()))
-    {
-        return None;
-    }
-    let tried = all
-        .iter()
-        .find(|operation| C::changes(&operation.input, None));
-    let example =
-        tried.map(|operation| format!("\nfor example: {}", explain::in_full::<C>(operation)));
-    Some(format!(
-        "the history proves nothing: no change was acknowledged{}",
-        example.unwrap_or_default()
-    ))
-}
-
-/// Groups items by key. Both the groups and the items within a group keep the order of `all`.
-fn grouped<'a, T, K: Eq + Hash>(
-    all: impl IntoIterator<Item = &'a T>,
-    key: impl Fn(&'a T) -> K,
-) -> Vec<Vec<&'a T>> {
-    let (mut numbers, mut groups) = (HashMap::new(), Vec::new());
-    for item in all {
-        let number = *numbers.entry(key(item)).or_insert_with(|| {
-            groups.push(Vec::new());
-            groups.len() - 1
-        });
-        groups[number].push(item);
-    }
     groups
+        .into_iter()
+        .map(|operations| Turn {
+            steps: operations.len() * FIRST_STEPS_PER_OPERATION,
+            operations,
+        })
+        .collect()
+}
+
+/// Keeps only the first incomplete read of each client, which may have one for each of many keys.
+fn one_gap_per_client(gaps: Vec<CoverageGap>) -> Vec<CoverageGap> {
+    let mut reported_clients = HashSet::new();
+    let mut kept = Vec::new();
+    for gap in gaps {
+        if let CoverageGap::IncompleteRead { client, .. } = gap {
+            let is_first = reported_clients.insert(client);
+            if !is_first {
+                continue;
+            }
+        }
+        kept.push(gap);
+    }
+    kept
 }

@@ -1,52 +1,62 @@
 //! Names and explains the anomalies of transactions.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use peer_base::diag::history_evidence::TransactionDependency;
 
-use super::cycles::Link;
-use super::dependencies::{Class, Reason};
+use super::cycles::CycleLink;
+use super::dependencies::{DependencyKind, Reason};
 use super::transaction::Isolation;
 use super::versions::Versions;
 use crate::checker::Anomaly;
-use crate::explain::label;
+use crate::explain::transaction_label;
 
 /// The kinds of anomalies. If a history has several, the report explains the first one in this
 /// order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Kind {
+pub(super) enum AnomalyKind {
     GarbageRead,
     Duplicate,
     AbortedRead,
     FutureRead,
-    // A list that has lost its end also has another order once it grows again.
+    // This kind comes before `IncompatibleOrder`, because a list that has lost its end also has
+    // another order once it grows again.
     LostAppend,
     IncompatibleOrder,
     TornAppends,
     IntermediateRead,
     LostUpdate,
-    Internal,
+    InternalInconsistency,
     Cycle {
+        /// The name in the literature, such as "G1c".
         name: &'static str,
         meaning: &'static str,
         is_real_time: bool,
     },
 }
 
-impl Kind {
-    fn of_cycle(cycle: &[Link]) -> Self {
-        let classes: Vec<Class> = cycle.iter().map(|(_, reason)| reason.class()).collect();
-        let is_read_write = |at: usize| classes[at % classes.len()] == Class::ReadWrite;
-        let are_adjacent = (0..classes.len()).any(|at| is_read_write(at) && is_read_write(at + 1));
-        let is_real_time = classes.contains(&Class::RealTime);
-        let (name, meaning) = match (0..classes.len()).filter(|at| is_read_write(*at)).count() {
-            0 if classes.contains(&Class::WriteRead) => ("G1c", "circular information flow"),
+impl AnomalyKind {
+    /// Names a cycle by the number of its read-write dependencies, and by their places.
+    fn of_cycle(cycle: &[CycleLink]) -> Self {
+        let has_dependency = |kind| cycle.iter().any(|link| link.reason.kind() == kind);
+        let is_real_time = has_dependency(DependencyKind::RealTime);
+        let read_write_count = cycle.iter().filter(|link| link.is_read_write()).count();
+        let has_adjacent_read_writes = (0..cycle.len()).any(|index| {
+            let next = (index + 1) % cycle.len();
+            cycle[index].is_read_write() && cycle[next].is_read_write()
+        });
+
+        let (name, meaning) = match read_write_count {
+            0 if has_dependency(DependencyKind::WriteRead) => ("G1c", "circular information flow"),
             0 => ("G0", "write cycle"),
             1 if is_real_time => ("G-single", "stale read"),
             1 if is_lost_update(cycle) => ("G-single", "lost update"),
             1 => ("G-single", "read skew"),
-            _ if are_adjacent && classes.len() == 2 => ("G2-item", "write skew"),
-            _ if are_adjacent => ("G2-item", "a cycle with adjacent read-write dependencies"),
+            _ if has_adjacent_read_writes && cycle.len() == 2 => ("G2-item", "write skew"),
+            _ if has_adjacent_read_writes => {
+                ("G2-item", "a cycle with adjacent read-write dependencies")
+            }
             _ => (
                 "G-nonadjacent",
                 "a cycle with separate read-write dependencies, such as a long fork",
@@ -58,69 +68,78 @@ impl Kind {
             is_real_time,
         }
     }
+}
 
-    fn name(self) -> String {
-        match self {
-            Self::GarbageRead => "garbage read",
-            Self::Duplicate => "duplicate append",
-            Self::AbortedRead => "G1a (aborted read)",
-            Self::FutureRead => "future read",
-            Self::IncompatibleOrder => "incompatible order",
-            Self::TornAppends => "torn appends",
-            Self::IntermediateRead => "G1b (intermediate read)",
-            Self::LostAppend => "lost append",
-            Self::LostUpdate => "lost update",
-            Self::Internal => "internal inconsistency",
+impl fmt::Display for AnomalyKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::GarbageRead => f.write_str("garbage read"),
+            Self::Duplicate => f.write_str("duplicate append"),
+            Self::AbortedRead => f.write_str("G1a (aborted read)"),
+            Self::FutureRead => f.write_str("future read"),
+            Self::LostAppend => f.write_str("lost append"),
+            Self::IncompatibleOrder => f.write_str("incompatible order"),
+            Self::TornAppends => f.write_str("torn appends"),
+            Self::IntermediateRead => f.write_str("G1b (intermediate read)"),
+            Self::LostUpdate => f.write_str("lost update"),
+            Self::InternalInconsistency => f.write_str("internal inconsistency"),
             Self::Cycle {
                 name,
                 meaning,
-                is_real_time: true,
-            } => return format!("{name}-realtime ({meaning})"),
-            Self::Cycle {
-                name,
-                meaning,
-                is_real_time: false,
-            } => return format!("{name} ({meaning})"),
+                is_real_time,
+            } => {
+                let suffix = if is_real_time { "-realtime" } else { "" };
+                write!(f, "{name}{suffix} ({meaning})")
+            }
         }
-        .to_owned()
     }
 }
 
-/// Whether a transaction appended after a value that its read of the same key had missed.
-fn is_lost_update(cycle: &[Link]) -> bool {
-    let [(_, one), (_, other)] = *cycle else {
+/// Whether the cycle has two transactions, of which one appended after a value that its read of the
+/// same key had missed.
+fn is_lost_update(cycle: &[CycleLink]) -> bool {
+    let [one, other] = cycle else {
         return false;
     };
-    [(one, other), (other, one)]
-        .into_iter()
-        .any(|reasons| match reasons {
-            (
-                Reason::Missed { list: read, .. },
-                Reason::Followed { list, .. } | Reason::Unread { list, .. },
-            ) => read == list,
-            _ => false,
-        })
+    is_read_and_append_of_one_key(one.reason, other.reason)
+        || is_read_and_append_of_one_key(other.reason, one.reason)
 }
 
-/// The first example of each kind of anomaly. Their `what` is empty until one of them is chosen.
+fn is_read_and_append_of_one_key(read: Reason, append: Reason) -> bool {
+    let Reason::Missed {
+        list: read_list, ..
+    } = read
+    else {
+        return false;
+    };
+    match append {
+        Reason::Followed { list, .. } | Reason::Unread { list, .. } => list == read_list,
+        _ => false,
+    }
+}
+
+/// The first example of each kind of anomaly. The `problem` of an example stays empty until
+/// `into_first` chooses it.
 #[derive(Default)]
-pub(super) struct Anomalies(BTreeMap<Kind, Anomaly>);
+pub(super) struct Anomalies {
+    examples: BTreeMap<AnomalyKind, Anomaly>,
+}
 
 impl Anomalies {
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.examples.is_empty()
     }
 
-    /// Adds an anomaly. `sentence` calls the first of the `transactions` `T1`, and that one has the
-    /// wrong reply.
+    /// Adds an anomaly, unless its kind already has an example. The first of the `transactions` has
+    /// the wrong reply. `sentence` calls them `T1`, `T2` and so on.
     pub(super) fn add(
         &mut self,
-        kind: Kind,
+        kind: AnomalyKind,
         transactions: &[usize],
         sentence: impl FnOnce() -> String,
     ) {
-        self.0.entry(kind).or_insert_with(|| Anomaly {
-            what: String::new(),
+        self.examples.entry(kind).or_insert_with(|| Anomaly {
+            problem: String::new(),
             transactions: transactions.to_vec(),
             wrong: transactions[0],
             cycle: Vec::new(),
@@ -128,82 +147,85 @@ impl Anomalies {
         });
     }
 
-    pub(super) fn add_cycle(&mut self, versions: &Versions<'_>, links: Vec<Link>) {
-        let transactions: Vec<usize> = links.iter().map(|(transaction, _)| *transaction).collect();
+    pub(super) fn add_cycle(&mut self, versions: &Versions<'_>, cycle: &[CycleLink]) {
+        let transactions: Vec<usize> = cycle.iter().map(|link| link.transaction).collect();
         // No single transaction is to blame. The cycle became certain with the last reply.
-        let last = transactions
+        let last_to_end = transactions
             .iter()
-            .max_by_key(|index| versions.transactions[**index].end);
-        let dependency = |(at, (_, reason)): (usize, &Link)| {
-            dependency(versions, label(at), label((at + 1) % links.len()), *reason)
-        };
+            .copied()
+            .max_by_key(|index| versions.transactions[*index].end)
+            .unwrap_or_default();
+
+        let mut dependencies = Vec::new();
+        for (position, link) in cycle.iter().enumerate() {
+            let from = transaction_label(position);
+            let to = transaction_label((position + 1) % cycle.len());
+            let reason = describe_reason(versions, &from, &to, link.reason);
+            dependencies.push(TransactionDependency {
+                text: format!("{from} comes before {to}, because {reason}"),
+                from,
+                to,
+                kind: short_name(link.reason.kind()),
+            });
+        }
+
         let anomaly = Anomaly {
-            what: String::new(),
-            wrong: last.copied().unwrap_or_default(),
-            cycle: links.iter().enumerate().map(dependency).collect(),
-            sentences: vec!["so T1 would have to come before itself".to_owned()],
+            problem: String::new(),
             transactions,
+            wrong: last_to_end,
+            cycle: dependencies,
+            sentences: vec!["so T1 would have to come before itself".to_owned()],
         };
-        self.0.insert(Kind::of_cycle(&links), anomaly);
+        self.examples.insert(AnomalyKind::of_cycle(cycle), anomaly);
     }
 
+    /// Returns the example of the first kind, with a sentence that names the other kinds.
     pub(super) fn into_first(mut self, isolation: Isolation) -> Option<Anomaly> {
-        let (kind, mut anomaly) = self.0.pop_first()?;
-        anomaly.what = match kind {
-            Kind::LostAppend => format!("violates durability: {}", kind.name()),
-            _ => format!("violates {isolation}: {}", kind.name()),
+        let (kind, mut anomaly) = self.examples.pop_first()?;
+        anomaly.problem = match kind {
+            AnomalyKind::LostAppend => format!("violates durability: {kind}"),
+            _ => format!("violates {isolation}: {kind}"),
         };
-        if !self.is_empty() {
-            let others: Vec<String> = self.0.into_keys().map(Kind::name).collect();
+
+        if !self.examples.is_empty() {
+            let other_kinds: Vec<String> = self.examples.keys().map(ToString::to_string).collect();
             anomaly.sentences.push(format!(
                 "other anomalies in this history: {}",
-                others.join(", ")
+                other_kinds.join(", ")
             ));
         }
         Some(anomaly)
     }
 }
 
-fn dependency(
-    versions: &Versions<'_>,
-    from: String,
-    to: String,
-    reason: Reason,
-) -> TransactionDependency {
+/// Says why the transaction with the label `from` comes before that with the label `to`.
+fn describe_reason(versions: &Versions<'_>, from: &str, to: &str, reason: Reason) -> String {
     let key = |list: usize| versions.lists[list].key.escape_debug();
-    let because = match reason {
+    match reason {
         Reason::Followed {
             list,
             earlier,
             later,
-        } => {
-            format!(
-                "{to} appended {later} to {} after the {earlier} of {from}",
-                key(list)
-            )
-        }
+        } => format!(
+            "{to} appended {later} to {} after the {earlier} of {from}",
+            key(list)
+        ),
         Reason::Unread {
             list,
             earlier,
             later,
-        } => {
-            format!(
-                "a read of {} has the {earlier} of {from}, but not yet the {later} that {to} \
-                 appended",
-                key(list)
-            )
-        }
+        } => format!(
+            "a read of {} has the {earlier} of {from}, but not yet the {later} that {to} appended",
+            key(list)
+        ),
         Reason::Extended {
             list,
             earlier,
             later,
-        } => {
-            format!(
-                "{from} appended {earlier} to {}, which it saw without the {later} that {to} \
-                 appended",
-                key(list)
-            )
-        }
+        } => format!(
+            "{from} appended {earlier} to {}, which it saw without the {later} that {to} appended",
+            key(list)
+        ),
         Reason::Read { list, value } => format!(
             "{to} read the {value} that {from} appended to {}",
             key(list)
@@ -213,17 +235,14 @@ fn dependency(
             key(list)
         ),
         Reason::RealTime => format!("{from} was acknowledged before {to} began"),
-    };
-    let kind = match reason.class() {
-        Class::WriteWrite => "ww",
-        Class::WriteRead => "wr",
-        Class::ReadWrite => "rw",
-        Class::RealTime => "real-time",
-    };
-    TransactionDependency {
-        text: format!("{from} comes before {to}, because {because}"),
-        from,
-        to,
-        kind,
+    }
+}
+
+fn short_name(kind: DependencyKind) -> &'static str {
+    match kind {
+        DependencyKind::WriteWrite => "ww",
+        DependencyKind::WriteRead => "wr",
+        DependencyKind::ReadWrite => "rw",
+        DependencyKind::RealTime => "real-time",
     }
 }

@@ -1,227 +1,310 @@
 //! Finds a short cycle of dependencies that an isolation level forbids.
 //!
-//! The graph has two nodes for each transaction, its start and its commit. A dependency leads from
-//! a commit to a start. Under snapshot isolation, a read-write dependency says only that the reader
-//! started before the writer committed. So it leads from a start to a commit, and no cycle of that
-//! graph has two adjacent read-write dependencies.
+//! The graph has two nodes for each transaction, its start and its commit, and an edge from the
+//! start to the commit. A dependency leads from a commit to a start. Under snapshot isolation, a
+//! read-write dependency says only that the reader started before the writer committed. So there it
+//! leads from a start to a commit, and no cycle of that graph has two adjacent read-write
+//! dependencies. For a write skew, in which T1 and T2 each miss an append of the other:
+//!
+//! ```text
+//! serializability: a cycle          snapshot isolation: no cycle
+//!
+//! start 1  ──▶ commit 1             start 1 ──▶ commit 1
+//! commit 1 ──▶ start 2              start 1 ──▶ commit 2
+//! start 2  ──▶ commit 2             start 2 ──▶ commit 2
+//! commit 2 ──▶ start 1              start 2 ──▶ commit 1
+//! ```
+//!
+//! For a valid history, one topological sort proves that the graph has no cycle. Otherwise the
+//! search goes on with only the edges that are part of a cycle. It tries the classes of cycles from
+//! the most severe one, first without real-time dependencies and then with them.
+
+use std::collections::HashMap;
+use std::iter;
+use std::ops::Range;
 
 use petgraph::algo::{astar, kosaraju_scc, toposort};
 use petgraph::graph::{DiGraph, EdgeReference, NodeIndex};
 use petgraph::visit::EdgeRef;
 
-use super::dependencies::{Class, Dependencies, Edge, Reason, Vertex};
+use super::dependencies::{Dependencies, DependencyKind, Edge, Reason, Vertex};
 use super::transaction::Isolation;
 
-/// How many shortest paths are searched at most, and how many edges those searches may have in
-/// total.
-const SEARCHES: usize = 64;
-const SEARCHED_EDGES: usize = 500_000;
+/// The maximum number of searches for a shortest path in one graph.
+const MAX_PATH_SEARCHES: usize = 64;
+
+/// The maximum number of edges that those searches may visit in total. A large graph gets fewer
+/// searches, but at least one.
+const MAX_SEARCHED_EDGES: usize = 500_000;
+
 /// The cost of a read-write dependency; others cost 1. A cycle with fewer of them is the more
 /// severe anomaly.
 const READ_WRITE_COST: usize = 4;
 
-/// A dependency of a cycle: its first transaction, and the reason why that one comes before the
-/// next one.
-pub(super) type Link = (usize, Reason);
+/// One dependency of a cycle.
+#[derive(Clone, Copy)]
+pub(super) struct CycleLink {
+    pub(super) transaction: usize,
+    /// Why this transaction comes before that of the next link.
+    pub(super) reason: Reason,
+}
 
-/// The kinds of cycles, from the most severe one. Each includes the kinds before it.
+impl CycleLink {
+    pub(super) fn is_read_write(&self) -> bool {
+        self.reason.kind() == DependencyKind::ReadWrite
+    }
+}
+
+/// The classes of cycles, from the most severe one. Each includes the classes before it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Shape {
-    OnlyWrites,
+enum CycleClass {
+    OnlyWriteWrite,
     NoReadWrite,
     NoAdjacentReadWrite,
     Any,
 }
 
-/// An edge has `None` if it leads from the start of a transaction to its commit.
-type Graph<'a> = DiGraph<(), Option<&'a Edge>>;
-
-pub(super) fn find(dependencies: &Dependencies, isolation: Isolation) -> Option<Vec<Link>> {
-    let widest = match isolation {
-        Isolation::ReadCommitted => Shape::NoReadWrite,
-        Isolation::Snapshot | Isolation::StrongSnapshot => Shape::NoAdjacentReadWrite,
-        Isolation::Serializable | Isolation::StrictSerializable => Shape::Any,
-    };
-    let whole = graph(dependencies, dependencies.edges.iter(), widest);
-    if toposort(&whole, None).is_ok() {
-        return None;
-    }
-    let cyclic: Vec<&Edge> = cyclic_part(&whole)
-        .edge_weights()
-        .flatten()
-        .copied()
-        .collect();
-    drop(whole);
-    let shapes = [
-        Shape::OnlyWrites,
-        Shape::NoReadWrite,
-        Shape::NoAdjacentReadWrite,
-        Shape::Any,
+impl CycleClass {
+    const ALL: [Self; 4] = [
+        Self::OnlyWriteWrite,
+        Self::NoReadWrite,
+        Self::NoAdjacentReadWrite,
+        Self::Any,
     ];
-    let mut searches = [false, true]
-        .into_iter()
-        .flat_map(|with_time| shapes.map(|shape| (with_time, shape)));
-    searches.find_map(|(with_time, shape)| {
-        let is_included = |edge: &&Edge| match edge.reason.class() {
-            Class::WriteWrite => true,
-            Class::WriteRead => shape >= Shape::NoReadWrite,
-            Class::ReadWrite => shape >= Shape::NoAdjacentReadWrite,
-            Class::RealTime => with_time,
-        };
-        let part = cyclic_part(&graph(
-            dependencies,
-            cyclic.iter().copied().filter(is_included),
-            shape.min(widest),
-        ));
-        shortest(dependencies, &part).map(simplified)
-    })
+
+    fn widest_forbidden_by(isolation: Isolation) -> Self {
+        match isolation {
+            Isolation::ReadCommitted => Self::NoReadWrite,
+            Isolation::Snapshot | Isolation::StrongSnapshot => Self::NoAdjacentReadWrite,
+            Isolation::Serializable | Isolation::StrictSerializable => Self::Any,
+        }
+    }
 }
 
-fn graph<'a>(
+/// The weight of an edge is `None` if it leads from the start of a transaction to its commit.
+type Graph<'a> = DiGraph<(), Option<&'a Edge>>;
+
+type GraphEdge<'graph, 'a> = EdgeReference<'graph, Option<&'a Edge>>;
+
+/// Returns a cycle that `isolation` forbids, beginning with its earliest transaction.
+pub(super) fn find(dependencies: &Dependencies, isolation: Isolation) -> Option<Vec<CycleLink>> {
+    let widest_class = CycleClass::widest_forbidden_by(isolation);
+    let cyclic_edges = find_cyclic_edges(dependencies, widest_class)?;
+
+    for uses_real_time in [false, true] {
+        for class in CycleClass::ALL {
+            let is_included = |edge: &&Edge| match edge.reason.kind() {
+                DependencyKind::WriteWrite => true,
+                DependencyKind::WriteRead => class >= CycleClass::NoReadWrite,
+                DependencyKind::ReadWrite => class >= CycleClass::NoAdjacentReadWrite,
+                DependencyKind::RealTime => uses_real_time,
+            };
+            let edges = cyclic_edges.iter().copied().filter(is_included);
+            let graph = cyclic_part(&build_graph(dependencies, edges, class.min(widest_class)));
+
+            if let Some(cycle) = find_cheap_cycle(dependencies, &graph) {
+                return Some(simplify(cycle));
+            }
+        }
+    }
+    None
+}
+
+/// Returns the edges that are part of a cycle of this class, or `None` if there is no such cycle.
+fn find_cyclic_edges(dependencies: &Dependencies, class: CycleClass) -> Option<Vec<&Edge>> {
+    let graph = build_graph(dependencies, dependencies.edges.iter(), class);
+    if toposort(&graph, None).is_ok() {
+        return None;
+    }
+
+    let cyclic = cyclic_part(&graph);
+    Some(cyclic.edge_weights().flatten().copied().collect())
+}
+
+/// Builds the graph in which `edges` form the cycles of `class`.
+fn build_graph<'a>(
     dependencies: &Dependencies,
     edges: impl Iterator<Item = &'a Edge>,
-    shape: Shape,
+    class: CycleClass,
 ) -> Graph<'a> {
-    let count = dependencies.transactions;
-    let node = |vertex, is_commit| match vertex {
-        Vertex::Transaction(index) => NodeIndex::new(2 * index + usize::from(is_commit)),
-        Vertex::Junction(index) => NodeIndex::new(2 * count + index),
+    // The two nodes of each transaction come first. A junction has only one node.
+    let transaction_nodes = 2 * dependencies.transaction_count;
+    let start = |vertex| match vertex {
+        Vertex::Transaction(index) => NodeIndex::new(2 * index),
+        Vertex::Junction(index) => NodeIndex::new(transaction_nodes + index),
     };
+    let commit = |vertex| match vertex {
+        Vertex::Transaction(index) => NodeIndex::new(2 * index + 1),
+        Vertex::Junction(_) => start(vertex),
+    };
+
     let mut graph = Graph::new();
-    (0..2 * count + dependencies.junctions.len()).for_each(|_| _ = graph.add_node(()));
-    for transaction in (0..count).map(Vertex::Transaction) {
-        graph.add_edge(node(transaction, false), node(transaction, true), None);
+    for _ in 0..transaction_nodes + dependencies.junctions.len() {
+        graph.add_node(());
     }
+    for transaction in (0..dependencies.transaction_count).map(Vertex::Transaction) {
+        graph.add_edge(start(transaction), commit(transaction), None);
+    }
+
     for edge in edges {
-        let is_weak =
-            shape == Shape::NoAdjacentReadWrite && edge.reason.class() == Class::ReadWrite;
-        graph.add_edge(
-            node(edge.from, !is_weak),
-            node(edge.to, is_weak),
-            Some(edge),
-        );
+        let is_read_write = edge.reason.kind() == DependencyKind::ReadWrite;
+        if is_read_write && class == CycleClass::NoAdjacentReadWrite {
+            graph.add_edge(start(edge.from), commit(edge.to), Some(edge));
+        } else {
+            graph.add_edge(commit(edge.from), start(edge.to), Some(edge));
+        }
     }
     graph
 }
 
-/// Returns the nodes and edges that are part of a cycle.
+/// Returns the nodes and edges that are part of a cycle. Those are the ones inside a strongly
+/// connected component of several nodes.
 fn cyclic_part<'a>(graph: &Graph<'a>) -> Graph<'a> {
-    let mut components = vec![None; graph.node_count()];
-    // Unlike `tarjan_scc`, this function does not recurse, so a long history cannot overflow the
+    // Unlike `tarjan_scc`, `kosaraju_scc` does not recurse, so a long history cannot overflow the
     // stack.
-    for (number, nodes) in kosaraju_scc(graph)
+    let components = kosaraju_scc(graph)
         .into_iter()
-        .filter(|nodes| nodes.len() > 1)
-        .enumerate()
-    {
-        nodes
-            .into_iter()
-            .for_each(|node| components[node.index()] = Some(number));
+        .filter(|nodes| nodes.len() > 1);
+    let mut component_of = vec![None; graph.node_count()];
+    for (component, nodes) in components.enumerate() {
+        for node in nodes {
+            component_of[node.index()] = Some(component);
+        }
     }
-    let is_inside =
-        |(from, to): (NodeIndex, NodeIndex)| components[from.index()] == components[to.index()];
+
     graph.filter_map(
-        |node, ()| components[node.index()].map(drop),
+        |node, ()| component_of[node.index()].is_some().then_some(()),
         |edge, weight| {
-            graph
-                .edge_endpoints(edge)
-                .is_some_and(is_inside)
-                .then_some(*weight)
+            let (from, to) = graph.edge_endpoints(edge)?;
+            let is_inside_component = component_of[from.index()] == component_of[to.index()];
+            is_inside_component.then_some(*weight)
         },
     )
 }
 
-/// Returns the cheapest of some cycles, or `None` if the graph is empty. Every edge of `graph` is
-/// part of a cycle.
-fn shortest(dependencies: &Dependencies, graph: &Graph<'_>) -> Option<Vec<Link>> {
-    let time = |vertex| match vertex {
-        Vertex::Transaction(index) => index as isize,
-        Vertex::Junction(index) => dependencies.junctions[index] as isize,
-    };
+/// Returns the cheapest of some cycles, or `None` if the graph is empty. Every edge of `graph` must
+/// be part of a cycle.
+fn find_cheap_cycle(dependencies: &Dependencies, graph: &Graph<'_>) -> Option<Vec<CycleLink>> {
     // Most dependencies point forward in time. So those that point furthest back are the likely
     // cause of a cycle.
-    let mut suspects: Vec<_> = graph
+    let mut suspects: Vec<(GraphEdge<'_, '_>, &Edge)> = graph
         .edge_references()
-        .filter_map(|edge| Some((edge, (*edge.weight())?)))
+        .filter_map(|edge| edge.weight().map(|dependency| (edge, dependency)))
         .collect();
-    suspects.sort_by_key(|(_, edge)| time(edge.to) - time(edge.from));
-    let count = (SEARCHED_EDGES / suspects.len().max(1)).clamp(1, SEARCHES);
-    let cycles = suspects.into_iter().take(count).filter_map(|(first, _)| {
-        let (rest, path) = astar(
-            graph,
-            first.target(),
-            |node| node == first.source(),
-            cost,
-            |_| 0,
-        )?;
-        let cheapest = |pair: &[NodeIndex]| {
-            graph
-                .edges_connecting(pair[0], pair[1])
-                .min_by_key(|edge| cost(*edge))
-        };
-        let edges = [first]
-            .into_iter()
-            .chain(path.windows(2).filter_map(cheapest));
-        Some((
-            cost(first) + rest,
-            links(edges.filter_map(|edge| *edge.weight()).collect()),
-        ))
-    });
-    cycles
-        .min_by_key(|(cost, links)| (*cost, links.iter().map(|link| link.0).max()))
-        .map(|(_, links)| links)
+    suspects.sort_by_key(|(_, dependency)| dependencies.distance_in_time(dependency));
+
+    let searches = (MAX_SEARCHED_EDGES / suspects.len().max(1)).clamp(1, MAX_PATH_SEARCHES);
+    let cheapest = suspects
+        .into_iter()
+        .take(searches)
+        .filter_map(|(edge, _)| cheapest_cycle_through(graph, edge))
+        // Of two cycles with the same cost, prefer the one that is earlier in the history.
+        .min_by_key(|cycle| (cycle.cost, cycle.latest_transaction()))?;
+    Some(cheapest.links)
 }
 
-fn cost(edge: EdgeReference<'_, Option<&Edge>>) -> usize {
-    match edge.weight() {
-        None
-        | Some(Edge {
-            from: Vertex::Junction(_),
-            ..
-        }) => 0,
-        Some(edge) if edge.reason.class() == Class::ReadWrite => READ_WRITE_COST,
-        Some(_) => 1,
+struct CycleWithCost {
+    links: Vec<CycleLink>,
+    cost: usize,
+}
+
+impl CycleWithCost {
+    fn latest_transaction(&self) -> Option<usize> {
+        self.links.iter().map(|link| link.transaction).max()
     }
 }
 
-/// Merges each path through junctions into one link.
-fn links(mut edges: Vec<&Edge>) -> Vec<Link> {
+/// Returns the cycle that consists of `first` and the cheapest path back to its source.
+fn cheapest_cycle_through<'graph, 'a>(
+    graph: &'graph Graph<'a>,
+    first: GraphEdge<'graph, 'a>,
+) -> Option<CycleWithCost> {
+    // Without an estimate, A* is Dijkstra's algorithm. Unlike `dijkstra`, it returns the path.
+    let is_goal = |node| node == first.source();
+    let (path_cost, path) = astar(graph, first.target(), is_goal, edge_cost, |_| 0)?;
+
+    // The path lists only nodes, and two nodes may have several edges between them.
+    let path_edges = path.windows(2).filter_map(|nodes| {
+        graph
+            .edges_connecting(nodes[0], nodes[1])
+            .min_by_key(|edge| edge_cost(*edge))
+    });
+    let dependencies = iter::once(first)
+        .chain(path_edges)
+        .filter_map(|edge| *edge.weight())
+        .collect();
+
+    Some(CycleWithCost {
+        links: merge_junctions(dependencies),
+        cost: edge_cost(first) + path_cost,
+    })
+}
+
+fn edge_cost(edge: GraphEdge<'_, '_>) -> usize {
+    let Some(dependency) = edge.weight() else {
+        return 0;
+    };
+
+    if matches!(dependency.from, Vertex::Junction(_)) {
+        // A path through junctions is one dependency, and its first edge has the cost.
+        0
+    } else if dependency.reason.kind() == DependencyKind::ReadWrite {
+        READ_WRITE_COST
+    } else {
+        1
+    }
+}
+
+/// Turns the edges of a cycle into links. Each path through junctions becomes one link.
+fn merge_junctions(mut edges: Vec<&Edge>) -> Vec<CycleLink> {
+    // Begin at a transaction, so that no path wraps around the end of the list.
     let first = edges
         .iter()
         .position(|edge| matches!(edge.from, Vertex::Transaction(_)))
         .unwrap_or_default();
     edges.rotate_left(first);
-    let paths = edges.split_inclusive(|edge| matches!(edge.to, Vertex::Transaction(_)));
-    let link = |path: &[&Edge]| match path[0].from {
-        Vertex::Transaction(from) => Some((from, path.last()?.reason)),
-        Vertex::Junction(_) => None,
-    };
-    paths.filter_map(link).collect()
+
+    let mut links = Vec::new();
+    for path in edges.split_inclusive(|edge| matches!(edge.to, Vertex::Transaction(_))) {
+        if let Vertex::Transaction(transaction) = path[0].from {
+            links.push(CycleLink {
+                transaction,
+                reason: path[path.len() - 1].reason,
+            });
+        }
+    }
+    links
 }
 
-/// Returns a cycle that has each transaction once, beginning with the earliest one. A cycle of the
-/// graph may pass the start and the commit of a transaction separately. It then consists of two
-/// cycles, and one of them does not join two read-write dependencies.
-fn simplified(mut cycle: Vec<Link>) -> Vec<Link> {
-    let repeated = |cycle: &[Link]| {
-        let mut places = std::collections::HashMap::new();
-        cycle
-            .iter()
-            .enumerate()
-            .find_map(|(second, link)| Some((places.insert(link.0, second)?, second)))
-    };
-    while let Some((first, second)) = repeated(&cycle) {
-        let inner: Vec<Link> = cycle.drain(first..second).collect();
-        if [inner[0], inner[inner.len() - 1]]
-            .iter()
-            .any(|(_, reason)| reason.class() != Class::ReadWrite)
-        {
+/// Returns a cycle that has each transaction once, beginning with the earliest one.
+///
+/// A cycle of the graph may pass the start and the commit of a transaction separately. It then
+/// consists of two cycles that meet in this transaction. At least one of them does not join two
+/// read-write dependencies there, and that one is kept.
+fn simplify(mut cycle: Vec<CycleLink>) -> Vec<CycleLink> {
+    while let Some(inner_range) = find_inner_cycle(&cycle) {
+        let inner: Vec<CycleLink> = cycle.drain(inner_range).collect();
+        let joins_read_writes = inner[0].is_read_write() && inner[inner.len() - 1].is_read_write();
+        if !joins_read_writes {
             cycle = inner;
         }
     }
+
     let earliest = (0..cycle.len())
-        .min_by_key(|at| cycle[*at].0)
+        .min_by_key(|index| cycle[*index].transaction)
         .unwrap_or_default();
     cycle.rotate_left(earliest);
     cycle
+}
+
+/// Returns the links that lead from the first repeated transaction back to that transaction.
+fn find_inner_cycle(cycle: &[CycleLink]) -> Option<Range<usize>> {
+    let mut index_by_transaction = HashMap::new();
+    for (index, link) in cycle.iter().enumerate() {
+        let earlier_index = index_by_transaction.insert(link.transaction, index);
+        if let Some(earlier_index) = earlier_index {
+            return Some(earlier_index..index);
+        }
+    }
+    None
 }

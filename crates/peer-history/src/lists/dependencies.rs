@@ -1,8 +1,25 @@
 //! Lists which transaction must come before which, and why.
 //!
+//! The order of a key's values gives three kinds of dependencies:
+//!
+//! ```text
+//! T1: append x 1      T2: append x 2      T3: read x → [1]      the longest read is [1, 2]
+//!
+//! write-write    T1 before T2    2 follows 1
+//! write-read     T1 before T3    T3 read the 1
+//! read-write     T3 before T2    T3 did not read the 2
+//! ```
+//!
 //! Some groups of transactions all come before other groups: many readers can precede many writers,
 //! and real time orders almost all pairs. Those dependencies go through a *junction*, so that the
-//! number of edges stays proportional to the number of steps.
+//! number of edges stays proportional to the number of steps. Here, five edges stand for six
+//! dependencies:
+//!
+//! ```text
+//! reader 1 ──┐                 ┌──▶ writer 1
+//! reader 2 ──┼──▶ junction ────┤
+//! reader 3 ──┘                 └──▶ writer 2
+//! ```
 
 use super::transaction::Isolation;
 use super::versions::{Append, List, Versions};
@@ -46,9 +63,9 @@ pub(super) enum Reason {
     RealTime,
 }
 
-/// The classes of dependencies, as Adya's thesis "Weak Consistency" defines them.
+/// The kinds of dependencies, as Adya's thesis "Weak Consistency" defines them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Class {
+pub(super) enum DependencyKind {
     WriteWrite,
     WriteRead,
     ReadWrite,
@@ -56,14 +73,14 @@ pub(super) enum Class {
 }
 
 impl Reason {
-    pub(super) fn class(self) -> Class {
+    pub(super) fn kind(self) -> DependencyKind {
         match self {
             Self::Followed { .. } | Self::Unread { .. } | Self::Extended { .. } => {
-                Class::WriteWrite
+                DependencyKind::WriteWrite
             }
-            Self::Read { .. } => Class::WriteRead,
-            Self::Missed { .. } => Class::ReadWrite,
-            Self::RealTime => Class::RealTime,
+            Self::Read { .. } => DependencyKind::WriteRead,
+            Self::Missed { .. } => DependencyKind::ReadWrite,
+            Self::RealTime => DependencyKind::RealTime,
         }
     }
 }
@@ -78,48 +95,16 @@ pub(super) struct Edge {
 }
 
 pub(super) struct Dependencies {
-    pub(super) transactions: usize,
+    pub(super) transaction_count: usize,
     /// For each junction, a transaction that ran at about its time.
     pub(super) junctions: Vec<usize>,
     pub(super) edges: Vec<Edge>,
 }
 
-/// Returns the dependencies that matter at this level. The reads must have no anomaly.
-pub(super) fn all(versions: &Versions<'_>, isolation: Isolation) -> Dependencies {
-    let mut all = Dependencies {
-        transactions: versions.transactions.len(),
-        junctions: Vec::new(),
-        edges: Vec::new(),
-    };
-    for (number, list) in versions.lists.iter().enumerate() {
-        let order: Vec<Append> = list
-            .order
-            .iter()
-            .filter_map(|value| list.append_of(*value))
-            .collect();
-        let is_unread = |append: &&Append| {
-            append.position.is_none() && versions.is_committed(append.transaction)
-        };
-        let unread: Vec<Append> = list.appends.iter().filter(is_unread).copied().collect();
-        let key = KeyDependencies {
-            number,
-            list,
-            order,
-            unread,
-        };
-        all.add_writes(&key);
-        if isolation >= Isolation::Snapshot {
-            all.add_missed_writes(&key);
-        }
-    }
-    if isolation.has_real_time() {
-        all.add_real_time(versions);
-    }
-    all
-}
-
-struct KeyDependencies<'a> {
-    number: usize,
+/// The committed appends to one key, in their order as far as it is known.
+struct OrderedAppends<'a> {
+    /// The index of `list` in `Versions::lists`.
+    list_index: usize,
     list: &'a List<'a>,
     /// The appends of the longest read.
     order: Vec<Append>,
@@ -128,133 +113,220 @@ struct KeyDependencies<'a> {
     unread: Vec<Append>,
 }
 
-impl Dependencies {
-    fn add(&mut self, from: usize, to: usize, reason: Reason) {
-        if from != to {
-            self.edges.push(Edge {
-                from: Vertex::Transaction(from),
-                to: Vertex::Transaction(to),
-                reason,
-            });
+impl<'a> OrderedAppends<'a> {
+    fn new(versions: &'a Versions<'a>, list_index: usize) -> Self {
+        let list = &versions.lists[list_index];
+        let order = list
+            .order
+            .iter()
+            .filter_map(|value| list.append_of(*value))
+            .collect();
+        let unread = list
+            .appends
+            .iter()
+            .filter(|append| append.position.is_none() && versions.is_committed(append.transaction))
+            .copied()
+            .collect();
+
+        Self {
+            list_index,
+            list,
+            order,
+            unread,
         }
     }
 
-    fn junction(&mut self, near: usize) -> Vertex {
-        self.junctions.push(near);
+    /// Returns the reason why a read that lacks the value of `append` comes before its writer.
+    fn missed(&self, append: &Append) -> Reason {
+        Reason::Missed {
+            list: self.list_index,
+            value: append.value,
+        }
+    }
+}
+
+impl Dependencies {
+    /// Returns the dependencies that matter at this level. The reads must have no anomaly.
+    pub(super) fn infer(versions: &Versions<'_>, isolation: Isolation) -> Self {
+        let mut dependencies = Self {
+            transaction_count: versions.transactions.len(),
+            junctions: Vec::new(),
+            edges: Vec::new(),
+        };
+
+        for list_index in 0..versions.lists.len() {
+            let appends = OrderedAppends::new(versions, list_index);
+            dependencies.add_write_write(&appends);
+            dependencies.add_write_read(&appends);
+            if isolation >= Isolation::Snapshot {
+                dependencies.add_read_write(&appends);
+            }
+        }
+        if isolation.has_real_time() {
+            dependencies.add_real_time(versions);
+        }
+        dependencies
+    }
+
+    /// Returns by how many transactions an edge points forward in the history. The result is
+    /// negative if the edge points back.
+    pub(super) fn distance_in_time(&self, edge: &Edge) -> isize {
+        let time = |vertex| match vertex {
+            Vertex::Transaction(index) => index as isize,
+            Vertex::Junction(index) => self.junctions[index] as isize,
+        };
+        time(edge.to) - time(edge.from)
+    }
+
+    /// Adds a dependency between two transactions, unless they are the same one.
+    fn add(&mut self, from: usize, to: usize, reason: Reason) {
+        if from != to {
+            self.add_edge(Vertex::Transaction(from), Vertex::Transaction(to), reason);
+        }
+    }
+
+    fn add_edge(&mut self, from: Vertex, to: Vertex, reason: Reason) {
+        self.edges.push(Edge { from, to, reason });
+    }
+
+    fn add_junction(&mut self, nearby_transaction: usize) -> Vertex {
+        self.junctions.push(nearby_transaction);
         Vertex::Junction(self.junctions.len() - 1)
     }
 
-    /// Adds the dependencies on the writer of each value: those of the next writer, and those of
-    /// its readers.
-    fn add_writes(&mut self, key: &KeyDependencies<'_>) {
-        let list = key.number;
-        for (one, next) in key.order.iter().zip(key.order.iter().skip(1)) {
+    /// Adds the dependencies from the writer of each value to the writers of the next version.
+    fn add_write_write(&mut self, appends: &OrderedAppends<'_>) {
+        for pair in appends.order.windows(2) {
             let reason = Reason::Followed {
-                list,
-                earlier: one.value,
-                later: next.value,
+                list: appends.list_index,
+                earlier: pair[0].value,
+                later: pair[1].value,
             };
-            self.add(one.transaction, next.transaction, reason);
+            self.add(pair[0].transaction, pair[1].transaction, reason);
         }
-        if let Some(last) = key.order.last() {
-            for next in &key.unread {
+
+        if let Some(last) = appends.order.last() {
+            for unread in &appends.unread {
                 let reason = Reason::Unread {
-                    list,
+                    list: appends.list_index,
                     earlier: last.value,
-                    later: next.value,
+                    later: unread.value,
                 };
-                self.add(last.transaction, next.transaction, reason);
+                self.add(last.transaction, unread.transaction, reason);
             }
         }
-        for read in &key.list.reads {
-            if let Some(seen) = key.order[..key.list.snapshot(read).len()].last() {
-                self.add(
-                    seen.transaction,
-                    read.transaction,
-                    Reason::Read {
-                        list,
-                        value: seen.value,
-                    },
-                );
+    }
+
+    /// Adds the dependency from the writer of the last value of each read to the reader. The
+    /// writers of the earlier values come before that writer, so they need no edge of their own.
+    fn add_write_read(&mut self, appends: &OrderedAppends<'_>) {
+        for read in &appends.list.reads {
+            let snapshot_length = appends.list.snapshot(read).len();
+            if let Some(last_seen) = appends.order[..snapshot_length].last() {
+                let reason = Reason::Read {
+                    list: appends.list_index,
+                    value: last_seen.value,
+                };
+                self.add(last_seen.transaction, read.transaction, reason);
             }
         }
     }
 
     /// Adds the dependencies from each reader to the writers of the next version.
-    fn add_missed_writes(&mut self, key: &KeyDependencies<'_>) {
-        let (list, mut latest_readers) = (key.number, Vec::new());
-        let missed = |append: &Append| Reason::Missed {
-            list,
-            value: append.value,
-        };
-        for read in &key.list.reads {
-            match key.order.get(key.list.snapshot(read).len()) {
-                Some(next) => self.add(read.transaction, next.transaction, missed(next)),
+    fn add_read_write(&mut self, appends: &OrderedAppends<'_>) {
+        let mut latest_readers = Vec::new();
+        for read in &appends.list.reads {
+            let snapshot_length = appends.list.snapshot(read).len();
+            match appends.order.get(snapshot_length) {
+                Some(next) => self.add(read.transaction, next.transaction, appends.missed(next)),
                 None => latest_readers.push(read.transaction),
             }
         }
-        // At most one of these readers also appends. Two of them would be a lost update.
-        if let Some(next) = latest_readers
+
+        // The readers of the latest version come before all unread appends. At most one of these
+        // readers also appends, because two of them would be a lost update.
+        let append_of_reader = latest_readers
             .iter()
-            .find_map(|reader| key.list.appends_by(*reader).first())
-        {
-            latest_readers
-                .iter()
-                .for_each(|reader| self.add(*reader, next.transaction, missed(next)));
-            for later in &key.unread {
-                let reason = Reason::Extended {
-                    list,
-                    earlier: next.value,
-                    later: later.value,
-                };
-                self.add(next.transaction, later.transaction, reason);
-            }
-        } else if let Some(first) = key.unread.first().filter(|_| !latest_readers.is_empty()) {
-            let junction = self.junction(first.transaction);
-            for reader in latest_readers {
-                self.edges.push(Edge {
-                    from: Vertex::Transaction(reader),
-                    to: junction,
-                    reason: missed(first),
-                });
-            }
-            for next in &key.unread {
-                self.edges.push(Edge {
-                    from: junction,
-                    to: Vertex::Transaction(next.transaction),
-                    reason: missed(next),
-                });
-            }
+            .find_map(|reader| appends.list.appends_by(*reader).first());
+        match append_of_reader {
+            Some(next) => self.add_through_next_append(appends, &latest_readers, next),
+            None => self.add_through_junction(appends, &latest_readers),
         }
     }
 
-    /// Adds a chain with a junction for each acknowledgement. A transaction follows the last one
-    /// before its beginning.
-    fn add_real_time(&mut self, versions: &Versions<'_>) {
-        let all = versions.transactions;
-        let mut acknowledged: Vec<usize> =
-            (0..all.len()).filter(|index| all[*index].is_ok()).collect();
-        acknowledged.sort_by_key(|index| all[*index].end);
-        let (mut acknowledged, mut last) = (acknowledged.into_iter().peekable(), None);
-        let edge = |from, to| Edge {
-            from,
-            to,
-            reason: Reason::RealTime,
+    /// Orders the readers of the latest version before the unread appends, if one of those readers
+    /// made the append `next`. It extended the version that it saw, so `next` is the first of the
+    /// unread appends.
+    fn add_through_next_append(
+        &mut self,
+        appends: &OrderedAppends<'_>,
+        readers: &[usize],
+        next: &Append,
+    ) {
+        for &reader in readers {
+            self.add(reader, next.transaction, appends.missed(next));
+        }
+        for later in &appends.unread {
+            let reason = Reason::Extended {
+                list: appends.list_index,
+                earlier: next.value,
+                later: later.value,
+            };
+            self.add(next.transaction, later.transaction, reason);
+        }
+    }
+
+    /// Orders the readers of the latest version before the unread appends, if any of those appends
+    /// may be the first one.
+    fn add_through_junction(&mut self, appends: &OrderedAppends<'_>, readers: &[usize]) {
+        if readers.is_empty() {
+            return;
+        }
+        let Some(first_unread) = appends.unread.first() else {
+            return;
         };
-        for index in (0..all.len()).filter(|index| versions.is_committed(*index)) {
-            while let Some(earlier) =
-                acknowledged.next_if(|earlier| all[*earlier].precedes(all[index]))
-            {
-                let junction = self.junction(earlier);
-                self.edges
-                    .push(edge(Vertex::Transaction(earlier), junction));
-                self.edges.extend(
-                    last.replace(junction)
-                        .map(|previous| edge(previous, junction)),
-                );
+
+        let junction = self.add_junction(first_unread.transaction);
+        for &reader in readers {
+            let reason = appends.missed(first_unread);
+            self.add_edge(Vertex::Transaction(reader), junction, reason);
+        }
+        for unread in &appends.unread {
+            let writer = Vertex::Transaction(unread.transaction);
+            self.add_edge(junction, writer, appends.missed(unread));
+        }
+    }
+
+    /// Adds a chain with a junction for each acknowledgement. Each committed transaction follows
+    /// the junction of the last acknowledgement before its beginning.
+    ///
+    /// ```text
+    /// T1 |---|                    T1           T2
+    /// T2   |----|                 ▼            ▼
+    /// T3           |---|       junction ──▶ junction ──▶ T3
+    /// ```
+    fn add_real_time(&mut self, versions: &Versions<'_>) {
+        let transactions = versions.transactions;
+        let mut acknowledged: Vec<usize> = (0..transactions.len())
+            .filter(|index| transactions[*index].is_ok())
+            .collect();
+        acknowledged.sort_by_key(|index| transactions[*index].end);
+
+        let mut unchained = acknowledged.into_iter().peekable();
+        let mut last_junction = None;
+        for later in (0..transactions.len()).filter(|index| versions.is_committed(*index)) {
+            while let Some(earlier) = unchained.next_if(|next| versions.precedes(*next, later)) {
+                let junction = self.add_junction(earlier);
+                self.add_edge(Vertex::Transaction(earlier), junction, Reason::RealTime);
+                if let Some(previous) = last_junction {
+                    self.add_edge(previous, junction, Reason::RealTime);
+                }
+                last_junction = Some(junction);
             }
-            self.edges
-                .extend(last.map(|junction| edge(junction, Vertex::Transaction(index))));
+
+            if let Some(junction) = last_junction {
+                self.add_edge(junction, Vertex::Transaction(later), Reason::RealTime);
+            }
         }
     }
 }

@@ -23,52 +23,45 @@ pub(super) const LEVELS: [Isolation; 5] = [
 /// appends 1, and `x=12` reads `[1, 2]`. The words `fail`, `unknown` and `final` mark a
 /// transaction.
 fn history(text: &str) -> Vec<Transaction> {
-    let transaction = |text: &str| {
-        let (mut steps, mut lists) = (Vec::new(), Vec::new());
-        let digits = |text: &str| {
-            text.bytes()
-                .map(|digit| u64::from(digit - b'0'))
-                .collect::<Vec<_>>()
-        };
-        for word in text.split_whitespace() {
-            if let Some((key, value)) = word.split_once('+') {
-                steps.push(Step::Append(key.to_owned(), digits(value)[0]));
-            } else if let Some((key, values)) = word.split_once('=') {
-                steps.push(Step::Read(key.to_owned()));
-                lists.push(digits(values));
-            }
+    let mut transactions = sequence(text.split(';').map(parse_transaction));
+    for (transaction, text) in transactions.iter_mut().zip(text.split(';')) {
+        transaction.is_final = text.contains("final");
+    }
+    transactions
+}
+
+fn parse_transaction(text: &str) -> (Vec<Step>, Outcome<Vec<Vec<u64>>>) {
+    let mut steps = Vec::new();
+    let mut lists = Vec::new();
+    for word in text.split_whitespace() {
+        if let Some((key, value)) = word.split_once('+') {
+            steps.push(Step::Append(key.to_owned(), parse_digits(value)[0]));
+        } else if let Some((key, values)) = word.split_once('=') {
+            steps.push(Step::Read(key.to_owned()));
+            lists.push(parse_digits(values));
         }
-        let outcome = if text.contains("fail") {
-            failed()
-        } else {
-            Outcome::Ok(lists)
-        };
-        (
-            steps,
-            if text.contains("unknown") {
-                unknown()
-            } else {
-                outcome
-            },
-        )
+    }
+
+    let outcome = if text.contains("unknown") {
+        unknown()
+    } else if text.contains("fail") {
+        failed()
+    } else {
+        Outcome::Ok(lists)
     };
-    let mut all = sequence(text.split(';').map(transaction));
-    all.iter_mut()
-        .zip(text.split(';'))
-        .for_each(|(transaction, text)| transaction.is_final = text.contains("final"));
-    all
+    (steps, outcome)
+}
+
+fn parse_digits(text: &str) -> Vec<u64> {
+    text.bytes().map(|digit| u64::from(digit - b'0')).collect()
 }
 
 pub(super) fn check(history: &[Transaction], isolation: Isolation) -> Checked {
-    decide::<Lists>(
-        history,
-        isolation,
-        Limits {
-            bytes: usize::MAX,
-            ..AMPLE
-        },
-        Duration::ZERO,
-    )
+    let limits = Limits {
+        bytes: usize::MAX,
+        ..AMPLE
+    };
+    decide::<Lists>(history, isolation, limits, Duration::ZERO)
 }
 
 /// Whether `level` forbids all that `other` forbids.
@@ -158,8 +151,8 @@ fn each_anomaly_of_concurrent_transactions_is_forbidden_from_its_level_on() {
     ] {
         let mut history = history(text);
         for (transaction, (begin, end)) in history.iter_mut().zip(seconds) {
-            (transaction.begin, transaction.end) =
-                (Duration::from_secs(*begin), Duration::from_secs(*end));
+            transaction.begin = Duration::from_secs(*begin);
+            transaction.end = Duration::from_secs(*end);
         }
         for level in LEVELS {
             expect(&history, level, includes(level, weakest).then_some(name));
@@ -169,10 +162,8 @@ fn each_anomaly_of_concurrent_transactions_is_forbidden_from_its_level_on() {
 
 #[test]
 fn write_skew_without_overlap_is_also_a_stale_read() {
-    let (skew, stale) = (
-        Some("G2-item (write skew)"),
-        Some("strong snapshot isolation: G-single-realtime (stale read)"),
-    );
+    let skew = Some("G2-item (write skew)");
+    let stale = Some("strong snapshot isolation: G-single-realtime (stale read)");
     for (level, anomaly) in LEVELS.into_iter().zip([None, None, stale, skew, skew]) {
         expect(&history("x= y+1; y= x+1"), level, anomaly);
     }
@@ -191,9 +182,9 @@ fn unknown_and_repeated_transactions_are_not_blamed() {
         "x+1 y+1 unknown; x+2; x=2 y= final",
         "x+1 fail; x+1; x=1",
     ] {
-        LEVELS
-            .into_iter()
-            .for_each(|level| expect(&history(text), level, None));
+        for level in LEVELS {
+            expect(&history(text), level, None);
+        }
     }
 }
 
@@ -206,7 +197,7 @@ fn a_cycle_is_explained_by_whole_transactions_and_one_sentence_for_each_dependen
     let edges: Vec<_> = checked
         .violation
         .iter()
-        .flat_map(|it| &it.cycle)
+        .flat_map(|violation| &violation.cycle)
         .map(|edge| edge.kind)
         .collect();
     assert_eq!(edges, ["ww", "rw", "wr"]);
@@ -234,7 +225,10 @@ fn a_read_with_an_own_append_in_its_middle_is_no_lost_update() {
 
 #[test]
 fn mistakes_of_the_workload_are_not_blamed_on_the_server() {
-    let is_undecided = |history: &[Transaction], text| matches!(check(history, Serializable).verdict, Verdict::Undecided(why) if why.contains(text));
+    let is_undecided = |history: &[Transaction], text| {
+        let verdict = check(history, Serializable).verdict;
+        matches!(verdict, Verdict::Undecided(why) if why.contains(text))
+    };
     assert!(is_undecided(
         &history("x+1; x+1; x=11"),
         "1 was appended to \"x\" twice"

@@ -144,14 +144,19 @@ impl fmt::Display for Isolation {
 /// Formats a whole transaction. `lists` has the replies to its reads, or is empty.
 pub(super) fn describe(steps: &[Step], lists: &[Vec<u64>]) -> String {
     let mut lists = lists.iter();
-    let step = |step: &Step| match step {
-        Step::Append(key, value) => format!("append {} {value}", key.escape_debug()),
-        Step::Read(key) => match lists.next() {
-            Some(list) => format!("read {} → {list:?}", key.escape_debug()),
-            None => format!("read {}", key.escape_debug()),
-        },
-    };
-    steps.iter().map(step).collect::<Vec<_>>().join(", ")
+    let mut parts = Vec::new();
+    for step in steps {
+        let key = step.key().escape_debug();
+        let part = match step {
+            Step::Append(_, value) => format!("append {key} {value}"),
+            Step::Read(_) => match lists.next() {
+                Some(list) => format!("read {key} → {list:?}"),
+                None => format!("read {key}"),
+            },
+        };
+        parts.push(part);
+    }
+    parts.join(", ")
 }
 
 /// Finds the `earlier` transactions with an unknown outcome of whose appends `reads` show some, but
@@ -160,30 +165,44 @@ pub(super) fn keys_of_missing_appends<'a>(
     earlier: &'a [Transaction],
     reads: &[Transaction],
 ) -> Vec<&'a str> {
-    let (mut seen, mut keys) = (HashSet::new(), Vec::new());
-    for read in reads {
-        let lists = read
-            .input
-            .iter()
-            .filter(|step| step.is_read())
-            .zip(read.output().into_iter().flatten());
-        seen.extend(lists.flat_map(|(step, list)| list.iter().map(|value| (step.key(), *value))));
-    }
-    for unknown in earlier
+    let returned = returned_values(reads);
+    let unknown_transactions = earlier
         .iter()
-        .filter(|transaction| !transaction.is_ok() && !transaction.has_failed())
-    {
-        let (found, missing): (Vec<_>, Vec<_>) =
-            (unknown.input.iter().filter(|step| !step.is_read())).partition(|step| match step {
-                Step::Append(key, value) => seen.contains(&(key.as_str(), *value)),
-                _ => false,
-            });
-        keys.extend(
-            missing
-                .into_iter()
-                .filter(|_| !found.is_empty())
-                .map(Step::key),
-        );
+        .filter(|transaction| !transaction.is_ok() && !transaction.has_failed());
+
+    let mut keys = Vec::new();
+    for transaction in unknown_transactions {
+        let mut has_returned_append = false;
+        let mut missing_keys = Vec::new();
+        for step in &transaction.input {
+            let Step::Append(key, value) = step else {
+                continue;
+            };
+            if returned.contains(&(key.as_str(), *value)) {
+                has_returned_append = true;
+            } else {
+                missing_keys.push(key.as_str());
+            }
+        }
+
+        if has_returned_append {
+            keys.extend(missing_keys);
+        }
     }
     keys
+}
+
+/// Returns each value that a read of the transactions returned, with its key.
+fn returned_values(transactions: &[Transaction]) -> HashSet<(&str, u64)> {
+    let mut returned = HashSet::new();
+    for transaction in transactions {
+        let Some(lists) = transaction.output() else {
+            continue;
+        };
+        let reads = transaction.input.iter().filter(|step| step.is_read());
+        for (read, list) in reads.zip(lists) {
+            returned.extend(list.iter().map(|value| (read.key(), *value)));
+        }
+    }
+    returned
 }

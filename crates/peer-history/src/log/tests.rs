@@ -23,7 +23,7 @@ fn reply(request: LogInput<char>, records: &str) -> Recorded {
 }
 
 /// Checks the appends of `a`, `b` and `c` at the offsets 1, 2 and 4, followed by `rest`.
-fn after_three(rest: impl IntoIterator<Item = Recorded>) -> String {
+fn headline_after_three_appends(rest: impl IntoIterator<Item = Recorded>) -> String {
     headline(
         [append('a', 1), append('b', 2), append('c', 4)]
             .into_iter()
@@ -31,6 +31,7 @@ fn after_three(rest: impl IntoIterator<Item = Recorded>) -> String {
     )
 }
 
+/// Returns the first line of the explanation of an invalid history, or else the whole verdict.
 fn headline(operations: impl IntoIterator<Item = Recorded>) -> String {
     match check::<Log<char>>(&sequence(operations)).verdict {
         Verdict::Invalid(why) => why.lines().next().unwrap().replace("key \"x\" ", ""),
@@ -44,8 +45,9 @@ const DUPLICATED: &str = "1a 2b 4c 5b";
 const REORDERED: &str = "2b 1a 4c";
 const INVENTED: &str = "1a 2b 3z 4c";
 
-fn of_read(records: &str) -> String {
-    after_three([reply(Read, records)])
+/// Returns the headline for the appends of `a`, `b` and `c`, followed by one read.
+fn headline_of_read(records: &str) -> String {
+    headline_after_three_appends([reply(Read, records)])
 }
 
 #[test]
@@ -65,7 +67,7 @@ fn each_defect_of_a_read_is_named() {
         ),
         (INVENTED, "has an invented record, which was not appended"),
     ] {
-        assert_eq!(of_read(records), expected, "{records}");
+        assert_eq!(headline_of_read(records), expected, "{records}");
     }
 }
 
@@ -77,11 +79,11 @@ fn a_poll_may_end_early_but_neither_skips_nor_goes_back() {
         (3, "4c", "Valid"),
         (2, "4c", "lost or skipped a record"),
         (0, "1a 4c", "lost or skipped a record"),
-        (2, "1a 2b", &of_read(REORDERED)),
+        (2, "1a 2b", &headline_of_read(REORDERED)),
         (2, "2c", "has replicas that disagree about offset 2"),
     ] {
         assert_eq!(
-            after_three([reply(Poll(from), records), reply(Read, "1a 2b 4c")]),
+            headline_after_three_appends([reply(Poll(from), records), reply(Read, "1a 2b 4c")]),
             expected,
             "{records}"
         );
@@ -91,10 +93,10 @@ fn a_poll_may_end_early_but_neither_skips_nor_goes_back() {
 #[test]
 fn polls_decide_only_if_they_return_every_acknowledged_record() {
     assert_eq!(
-        after_three([reply(Poll(0), "1a 2b"), reply(Poll(3), "4c")]),
+        headline_after_three_appends([reply(Poll(0), "1a 2b"), reply(Poll(3), "4c")]),
         "Valid"
     );
-    let undecided = after_three([reply(Poll(0), "1a 2b")]);
+    let undecided = headline_after_three_appends([reply(Poll(0), "1a 2b")]);
     assert!(
         undecided.starts_with("Undecided") && undecided.contains("no poll returned 'c'"),
         "{undecided}"
@@ -110,9 +112,9 @@ fn a_final_poll_that_ends_early_is_no_proof() {
             reply(Poll(0), "1a 2b"),
             reply(Poll(0), second),
         ]);
-        history[2..]
-            .iter_mut()
-            .for_each(|poll| poll.is_final = true);
+        for poll in &mut history[2..] {
+            poll.is_final = true;
+        }
         check::<Log<char>>(&history).verdict
     };
     assert_eq!(verdict("1a 2b"), Verdict::Valid);
@@ -124,7 +126,7 @@ fn a_final_poll_that_ends_early_is_no_proof() {
 #[test]
 fn an_unknown_append_may_appear_once_and_must_then_stay() {
     let with = |outcome, polled, read| {
-        after_three([
+        headline_after_three_appends([
             (Append('d'), outcome),
             reply(Poll(5), polled),
             reply(Read, read),
@@ -139,10 +141,16 @@ fn an_unknown_append_may_appear_once_and_must_then_stay() {
         reply(Read, "1a"),
     ]);
     assert_eq!(involved(check::<Log<char>>(&vanished)), [2, 3]);
-    assert_eq!(with(unknown(), "", "1a 2b 4c 5d 6d"), of_read(DUPLICATED));
-    assert_eq!(with(failed(), "", "1a 2b 4c 5d"), of_read(INVENTED));
+    assert_eq!(
+        with(unknown(), "", "1a 2b 4c 5d 6d"),
+        headline_of_read(DUPLICATED)
+    );
+    assert_eq!(
+        with(failed(), "", "1a 2b 4c 5d"),
+        headline_of_read(INVENTED)
+    );
     let too_early = headline([reply(Poll(0), "1a"), append('a', 1)]);
-    assert_eq!(too_early, of_read(INVENTED));
+    assert_eq!(too_early, headline_of_read(INVENTED));
     // It may take effect after later appends.
     assert_eq!(
         headline([
@@ -167,14 +175,14 @@ fn an_unknown_append_may_appear_once_and_must_then_stay() {
 fn appends_keep_their_order_unless_they_overlap() {
     assert_eq!(
         headline([append('a', 2), append('b', 1), reply(Read, "1b 2a")]),
-        of_read(REORDERED)
+        headline_of_read(REORDERED)
     );
     assert_eq!(
         headline([append('a', 1), append('b', 1), reply(Poll(0), "")]),
         "acknowledged two records at offset 1"
     );
     let mut history = sequence([append('a', None), append('b', None), reply(Read, "0b 1a")]);
-    assert!(explanation(check::<Log<char>>(&history))[0].ends_with(&of_read(REORDERED)));
+    assert!(explanation(check::<Log<char>>(&history))[0].ends_with(&headline_of_read(REORDERED)));
     history[0].end = history[1].end;
     assert_eq!(check::<Log<char>>(&history).verdict, Verdict::Valid);
 }
@@ -197,7 +205,7 @@ fn replicas_that_disagree_are_shown_side_by_side() {
     ];
     let lines = explanation(check::<Log<char>>(&history));
     assert!(
-        lines[0].ends_with(&after_three([
+        lines[0].ends_with(&headline_after_three_appends([
             reply(Poll(2), "2c"),
             reply(Read, "1a 2b 4c")
         ])),
