@@ -1,102 +1,120 @@
 //! Keeps the most recent packets of a network, and exports them as a pcapng file.
+//!
+//! A pcapng file is a sequence of blocks. Each block consists of 32-bit words: its type, its length
+//! in bytes, its body, and its length again.
+//!
+//! ```text
+//! section header     the byte order and the version of the format
+//! interface          says that the packets are raw IP packets
+//! packet             the time, the length, the first bytes, and a comment such as "dropped: cut"
+//! packet             ...
+//! ```
 
 use std::collections::VecDeque;
 use std::time::{Duration, SystemTime};
 
 /// How many packets are kept.
-const PACKETS: usize = 10_000;
+const MAX_PACKETS: usize = 10_000;
 /// How many bytes of each packet are kept.
-const BYTES: usize = 256;
+const MAX_BYTES_PER_PACKET: usize = 256;
 
+// The constants of the pcapng format.
 const SECTION_BLOCK: u32 = 0x0a0d_0d0a;
 const INTERFACE_BLOCK: u32 = 1;
 const PACKET_BLOCK: u32 = 6;
 const BYTE_ORDER_MAGIC: u32 = 0x1a2b_3c4d;
+/// The major version 1 is in the lower half, and the minor version 0 in the upper half.
+const VERSION_1_0: u32 = 1;
 const LINKTYPE_RAW: u32 = 101;
 const COMMENT_OPTION: u32 = 1;
+const END_OF_OPTIONS: u32 = 0;
+
+const WORD_BYTES: usize = size_of::<u32>();
 
 #[derive(Default)]
-pub(crate) struct Capture(VecDeque<Record>);
+pub(crate) struct Capture {
+    packets: VecDeque<CapturedPacket>,
+}
 
-struct Record {
+struct CapturedPacket {
     /// The capture time, as a duration since the Unix epoch.
-    at: Duration,
-    length: usize,
-    start: Vec<u8>,
+    time: Duration,
+    original_length: usize,
+    first_bytes: Vec<u8>,
     comment: Option<&'static str>,
 }
 
 impl Capture {
     pub(crate) fn add(&mut self, packet: &[u8], comment: Option<&'static str>) {
-        if self.0.len() == PACKETS {
-            self.0.pop_front();
+        if self.packets.len() == MAX_PACKETS {
+            self.packets.pop_front();
         }
-        let (at, length) = (
-            SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default(),
-            packet.len(),
-        );
-        self.0.push_back(Record {
-            at,
-            length,
-            start: packet[..length.min(BYTES)].to_vec(),
+
+        let kept_length = packet.len().min(MAX_BYTES_PER_PACKET);
+        self.packets.push_back(CapturedPacket {
+            time: SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default(),
+            original_length: packet.len(),
+            first_bytes: packet[..kept_length].to_vec(),
             comment,
         });
     }
 
-    pub(crate) fn file(&self) -> Vec<u8> {
-        // The section header declares format version 1.0 and an unknown section length.
-        let mut file = block(
-            SECTION_BLOCK,
-            &words(&[BYTE_ORDER_MAGIC, 1, u32::MAX, u32::MAX], &[]),
-        );
-        file.extend(block(
-            INTERFACE_BLOCK,
-            &words(&[LINKTYPE_RAW, BYTES as u32], &[]),
-        ));
-        for Record {
-            at,
-            length,
-            start,
-            comment,
-        } in &self.0
-        {
-            let micros = at.as_micros();
-            let mut body = words(
-                &[
-                    0,
-                    (micros >> 32) as u32,
-                    micros as u32,
-                    start.len() as u32,
-                    *length as u32,
-                ],
-                start,
-            );
-            if let Some(comment) = comment {
-                body.extend(words(
-                    &[COMMENT_OPTION | (comment.len() as u32) << 16],
-                    comment.as_bytes(),
-                ));
-                body.extend([0; 4]); // The end of the options.
-            }
-            file.extend(block(PACKET_BLOCK, &body));
+    pub(crate) fn to_pcapng(&self) -> Vec<u8> {
+        let mut file = Vec::new();
+
+        // The last two words are the length of the section. A length of -1 means "unknown".
+        let section = encode_words(&[BYTE_ORDER_MAGIC, VERSION_1_0, u32::MAX, u32::MAX]);
+        push_block(&mut file, SECTION_BLOCK, &section);
+
+        let interface = encode_words(&[LINKTYPE_RAW, MAX_BYTES_PER_PACKET as u32]);
+        push_block(&mut file, INTERFACE_BLOCK, &interface);
+
+        for packet in &self.packets {
+            push_block(&mut file, PACKET_BLOCK, &packet.block_body());
         }
         file
     }
 }
 
-/// Encodes `numbers` as little-endian words, appends `bytes`, and pads the result to a multiple of
-/// 32 bits.
-fn words(numbers: &[u32], bytes: &[u8]) -> Vec<u8> {
-    let mut all: Vec<u8> = numbers
-        .iter()
-        .flat_map(|number| number.to_le_bytes())
-        .collect();
-    all.extend_from_slice(bytes);
-    all.resize(all.len().next_multiple_of(4), 0);
-    all
+impl CapturedPacket {
+    fn block_body(&self) -> Vec<u8> {
+        let interface_id = 0;
+        let micros = self.time.as_micros();
+        let mut body = encode_words(&[
+            interface_id,
+            (micros >> 32) as u32,
+            micros as u32,
+            self.first_bytes.len() as u32,
+            self.original_length as u32,
+        ]);
+        push_padded(&mut body, &self.first_bytes);
+
+        if let Some(comment) = self.comment {
+            // An option begins with its code and its length, which have 16 bits each.
+            let option_header = COMMENT_OPTION | ((comment.len() as u32) << 16);
+            body.extend(option_header.to_le_bytes());
+            push_padded(&mut body, comment.as_bytes());
+            body.extend(END_OF_OPTIONS.to_le_bytes());
+        }
+        body
+    }
 }
 
-fn block(kind: u32, body: &[u8]) -> Vec<u8> {
-    let length = (body.len() as u32 + 12).to_le_bytes();
-    [&kind.to_le_bytes(), &length, body, &length].concat()
+fn encode_words(words: &[u32]) -> Vec<u8> {
+    words.iter().flat_map(|word| word.to_le_bytes()).collect()
+}
+
+/// Appends `bytes`, and pads the buffer to a whole number of words.
+fn push_padded(buffer: &mut Vec<u8>, bytes: &[u8]) {
+    buffer.extend_from_slice(bytes);
+    buffer.resize(buffer.len().next_multiple_of(WORD_BYTES), 0);
+}
+
+fn push_block(file: &mut Vec<u8>, block_type: u32, body: &[u8]) {
+    // The length includes the three words around the body.
+    let length = (body.len() + 3 * WORD_BYTES) as u32;
+    file.extend(block_type.to_le_bytes());
+    file.extend(length.to_le_bytes());
+    file.extend_from_slice(body);
+    file.extend(length.to_le_bytes());
 }

@@ -1,22 +1,48 @@
 //! Applies a network's fault rules to its frames. This module does no I/O, and the caller passes in
 //! the current time.
+//!
+//! The forwarder combines the effects of all rules that match a frame. The [`Link`] from the sender
+//! to the receiver then decides how many copies arrive, and when. A frame that arrives later waits
+//! here until the caller releases it. With a delay of 20 ms, and a cut from 25 ms on:
+//!
+//! ```text
+//!  0 ms    receive(A)    A is delayed until 20 ms
+//! 10 ms    receive(B)    B is delayed until 30 ms
+//! 20 ms    release()     A is delivered
+//! 30 ms    release()     B is dropped, because the link was cut while B was on its way
+//! ```
+//!
+//! # Resets
+//!
+//! TCP accepts a RST only if it has exactly the sequence number that the receiver expects. The
+//! forwarder does not follow sequence numbers. So to reset one end of a connection, it poses as the
+//! other end, and provokes an answer that reveals the number:
+//!
+//! ```text
+//! forwarder ──▶ member    ACK with a sequence number outside the window (one of the `PROBES`)
+//! forwarder ◀── member    ACK that says "I expect 4711"; it is not forwarded
+//! forwarder ──▶ member    RST with the sequence number 4711
+//! ```
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 use std::net::SocketAddrV4;
 use std::time::Instant;
 
 use crate::capture::Capture;
-use crate::frame::{self, Fragments, Headers, PACKET, Segment, Tcp};
-use crate::link::{Link, Queues};
+use crate::frame::{self, ConnectionEnd, FirstFragments, Headers, Segment, TcpKind};
+use crate::link::{Link, LinkConditions};
 use crate::protocol::{Hits, Traffic};
-use crate::rule::{Effect, MemberSet, Rule};
+use crate::rule::{Direction, Effect, MemberSet, Rule};
 use crate::subnet::Subnet;
 
 /// The memory limit for delayed frames. Frames beyond the limit are dropped and counted as
 /// overload.
-pub(crate) const HELD_BYTES: usize = 32 << 20;
+pub(crate) const MAX_DELAYED_BYTES: usize = 32 << 20;
+
 /// The bookkeeping overhead of one delayed frame, in bytes.
-const HELD_OVERHEAD: usize = 160;
+const DELAYED_FRAME_OVERHEAD: usize = 160;
+
 /// The segments that make a member reveal the sequence number that it expects, in the order in
 /// which to try them.
 ///
@@ -28,264 +54,330 @@ pub const PROBES: [Segment; 3] = [Segment::Ack(0), Segment::Ack(1 << 31), Segmen
 /// A callback that sends a frame to a member. It returns false if the member's buffer had no room
 /// for the frame.
 pub(crate) type Transmit<'a> = &'a mut dyn FnMut(u8, &[u8]) -> bool;
-/// The sending and the receiving member.
-type Pair = (u8, u8);
 
 pub struct Forwarder {
     subnet: Subnet,
     seed: u64,
     pub members: MemberSet,
-    /// The active rules, keyed by rule number. Each has a count of the frames that it has matched.
-    rules: BTreeMap<u64, (Rule, u64)>,
-    links: BTreeMap<Pair, Link>,
-    /// The delayed frames, ordered by arrival time and then by serial number.
-    held: BTreeMap<(Instant, u64), Held>,
-    held_bytes: usize,
+    /// The active rules, keyed by rule number. A newer rule has a higher number.
+    rules: BTreeMap<u64, ActiveRule>,
+    links: BTreeMap<Direction, Link>,
+    delayed: BTreeMap<ArrivalOrder, DelayedFrame>,
+    /// The estimated memory that `delayed` uses.
+    delayed_bytes: usize,
     /// The last serial number that was assigned to a rule or to a delayed frame.
-    serial: u64,
-    /// The sources and destinations of the connections that were reset, and whether the source has
-    /// got its RST.
-    reset: BTreeMap<(SocketAddrV4, SocketAddrV4), bool>,
-    fragments: Fragments,
+    last_serial: u64,
+    /// The ends of connections that were reset, or are being reset.
+    resets: BTreeMap<ConnectionEnd, ResetProgress>,
+    first_fragments: FirstFragments,
     pub(crate) capture: Capture,
 }
 
-struct Held {
-    pair: Pair,
-    sent: Instant,
+struct ActiveRule {
+    rule: Rule,
+    /// How many frames the rule has matched.
+    hits: u64,
+}
+
+/// The sort key of a delayed frame. Frames with the same arrival time keep the order in which they
+/// were sent.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ArrivalOrder {
+    time: Instant,
+    serial: u64,
+}
+
+struct DelayedFrame {
+    direction: Direction,
+    sent_at: Instant,
     headers: Headers,
     frame: Vec<u8>,
 }
 
+impl DelayedFrame {
+    fn estimated_bytes(&self) -> usize {
+        self.frame.len() + DELAYED_FRAME_OVERHEAD
+    }
+}
+
+#[derive(PartialEq, Eq)]
+enum ResetProgress {
+    ProbeSent,
+    RstSent,
+}
+
+/// What became of a frame.
 #[derive(Clone, Copy)]
-enum Fate {
+enum FrameOutcome {
     Passed,
+    /// A fault dropped the frame. The text is the comment in the capture.
     Dropped(&'static str),
+    /// A buffer had no room for the frame.
     Overload,
+}
+
+impl FrameOutcome {
+    const CUT: Self = Self::Dropped("dropped: cut");
+    const LOSS: Self = Self::Dropped("dropped: loss");
+    const RATE: Self = Self::Dropped("dropped: rate");
+    const RESET: Self = Self::Dropped("dropped: reset");
 }
 
 impl Forwarder {
     pub fn new(subnet: Subnet, seed: u64) -> Self {
-        let (members, rules, links, held, reset, fragments, capture) = Default::default();
         Self {
             subnet,
             seed,
-            members,
-            rules,
-            links,
-            held,
-            held_bytes: 0,
-            serial: 0,
-            reset,
-            fragments,
-            capture,
+            members: MemberSet::new(),
+            rules: BTreeMap::new(),
+            links: BTreeMap::new(),
+            delayed: BTreeMap::new(),
+            delayed_bytes: 0,
+            last_serial: 0,
+            resets: BTreeMap::new(),
+            first_fragments: FirstFragments::default(),
+            capture: Capture::default(),
         }
     }
 
     /// Processes a frame that the member `from` has sent.
     pub fn receive(&mut self, from: u8, frame: &[u8], now: Instant, transmit: Transmit<'_>) {
-        let Some(headers) = Headers::of(frame).map(|headers| self.fragments.with_ports(headers))
-        else {
+        let Some(headers) = Headers::of(frame) else {
             return;
         };
-        let ip = *headers.destination.ip();
-        if let Some(to) = self
-            .subnet
-            .member(ip)
-            .filter(|to| self.members.contains(to))
+        let headers = self.first_fragments.complete_ports(headers);
+
+        let destination = *headers.destination.ip();
+        if let Some(to) = self.subnet.member(destination)
+            && self.members.contains(&to)
         {
-            self.forward((from, to), headers, frame, now, transmit);
-        } else if self.subnet.is_for_all(ip) {
-            for to in self.members.clone().into_iter().filter(|to| *to != from) {
-                self.forward((from, to), headers, frame, now, transmit);
+            self.forward(Direction { from, to }, headers, frame, now, transmit);
+        } else if self.subnet.is_for_all_members(destination) {
+            for to in self.members.clone() {
+                if to != from {
+                    self.forward(Direction { from, to }, headers, frame, now, transmit);
+                }
             }
         } else {
             self.capture
-                .add(&frame[PACKET..], Some("dropped: no such host"));
+                .add(frame::ip_packet(frame), Some("dropped: no such host"));
         }
     }
 
+    /// Drops, delays or delivers a frame for one receiver.
     fn forward(
         &mut self,
-        pair: Pair,
+        direction: Direction,
         headers: Headers,
         frame: &[u8],
         now: Instant,
         transmit: Transmit<'_>,
     ) {
-        if self.rejects(pair.0, &headers, transmit) {
-            return self.record(pair, frame, Fate::Dropped("dropped: reset"));
+        let is_reset = self.answer_if_reset(direction.from, &headers, transmit);
+        if is_reset {
+            self.record(direction, frame, FrameOutcome::RESET);
+            return;
         }
-        let (effect, queues) = self.effect(pair, &headers, |_| true);
-        let copies = self.link(pair).copies(&effect);
+
+        let conditions = self.apply_rules(direction, &headers, |_| true);
+        if conditions.effect.is_cut {
+            self.record(direction, frame, FrameOutcome::CUT);
+            return;
+        }
+        let copies = self.link(direction).draw_copies(&conditions.effect);
         if copies == 0 {
-            self.record(
-                pair,
-                frame,
-                Fate::Dropped(if effect.is_cut {
-                    "dropped: cut"
-                } else {
-                    "dropped: loss"
-                }),
-            );
+            self.record(direction, frame, FrameOutcome::LOSS);
+            return;
         }
+
+        let packet_bytes = frame::ip_packet(frame).len();
         for _ in 0..copies {
-            match self
-                .link(pair)
-                .arrival(&effect, queues, frame.len() - PACKET, now)
-            {
-                None => self.record(pair, frame, Fate::Dropped("dropped: rate")),
-                Some(at) if at <= now => {
-                    self.release(now, transmit);
-                    self.deliver(pair, frame, transmit);
-                }
-                Some(_) if self.held_bytes > HELD_BYTES => self.record(pair, frame, Fate::Overload),
-                Some(at) => {
-                    self.serial += 1;
-                    self.held_bytes += frame.len() + HELD_OVERHEAD;
-                    self.held.insert(
-                        (at, self.serial),
-                        Held {
-                            pair,
-                            sent: now,
-                            headers,
-                            frame: frame.to_vec(),
-                        },
-                    );
-                }
+            let arrival = self
+                .link(direction)
+                .schedule(&conditions, packet_bytes, now);
+            let Some(arrival) = arrival else {
+                self.record(direction, frame, FrameOutcome::RATE);
+                continue;
+            };
+
+            if arrival <= now {
+                // This frame must not overtake delayed frames that are already due.
+                self.release(now, transmit);
+                self.deliver(direction, frame, transmit);
+            } else if self.delayed_bytes > MAX_DELAYED_BYTES {
+                self.record(direction, frame, FrameOutcome::Overload);
+            } else {
+                let delayed = DelayedFrame {
+                    direction,
+                    sent_at: now,
+                    headers,
+                    frame: frame.to_vec(),
+                };
+                self.delay_until(arrival, delayed);
             }
         }
     }
 
-    /// Finds the rules that match a frame and whose effect `chosen` accepts. Increments their hit
+    /// Finds the rules that match a frame and whose effect `is_relevant`. Increments their hit
     /// counts, and returns their combined effect.
-    fn effect(
+    fn apply_rules(
         &mut self,
-        (from, to): Pair,
+        direction: Direction,
         headers: &Headers,
-        chosen: fn(&Effect) -> bool,
-    ) -> (Effect, Queues) {
-        let (mut effect, mut queues) = (Effect::default(), Queues::default());
-        for (number, (rule, hits)) in &mut self.rules {
-            if chosen(&rule.effect) && rule.meets(from, to, headers.ports()) {
-                *hits += 1;
-                (effect, queues) = (effect.and(rule.effect), queues.and(*number, &rule.effect));
+        is_relevant: fn(&Effect) -> bool,
+    ) -> LinkConditions {
+        let mut conditions = LinkConditions::default();
+        for (number, active) in &mut self.rules {
+            let effect = &active.rule.effect;
+            if is_relevant(effect) && active.rule.matches(direction, headers.ports()) {
+                active.hits += 1;
+                conditions.add_newer_rule(*number, effect);
             }
         }
-        (effect, queues)
+        conditions
     }
 
-    /// When the next delayed frame arrives.
+    fn delay_until(&mut self, time: Instant, delayed: DelayedFrame) {
+        let serial = self.next_serial();
+        self.delayed_bytes += delayed.estimated_bytes();
+        self.delayed.insert(ArrivalOrder { time, serial }, delayed);
+    }
+
+    fn next_serial(&mut self) -> u64 {
+        self.last_serial += 1;
+        self.last_serial
+    }
+
+    /// Returns when the next delayed frame arrives.
     pub fn next_arrival(&self) -> Option<Instant> {
-        self.held.first_key_value().map(|((at, _), _)| *at)
+        let (order, _) = self.delayed.first_key_value()?;
+        Some(order.time)
     }
 
     /// Delivers the delayed frames that are due.
     pub fn release(&mut self, now: Instant, transmit: Transmit<'_>) {
-        while let Some(first) = self.held.first_entry().filter(|first| first.key().0 <= now) {
-            let held = first.remove();
-            self.arrive(held, transmit);
+        while let Some(first) = self.delayed.first_entry()
+            && first.key().time <= now
+        {
+            let delayed = first.remove();
+            self.delayed_bytes -= delayed.estimated_bytes();
+            self.deliver_delayed(&delayed, transmit);
         }
     }
 
     /// Delivers a delayed frame, unless the link was cut or the connection was reset in the
     /// meantime.
-    fn arrive(
-        &mut self,
-        Held {
-            pair,
-            headers,
-            frame,
-            ..
-        }: Held,
-        transmit: Transmit<'_>,
-    ) {
-        self.held_bytes -= frame.len() + HELD_OVERHEAD;
-        if self.effect(pair, &headers, |effect| effect.is_cut).0.is_cut {
-            self.record(pair, &frame, Fate::Dropped("dropped: cut"));
-        } else if self.rejects(pair.0, &headers, transmit) {
-            self.record(pair, &frame, Fate::Dropped("dropped: reset"));
-        } else {
-            self.deliver(pair, &frame, transmit);
+    fn deliver_delayed(&mut self, delayed: &DelayedFrame, transmit: Transmit<'_>) {
+        let direction = delayed.direction;
+
+        let cuts = self.apply_rules(direction, &delayed.headers, |effect| effect.is_cut);
+        if cuts.effect.is_cut {
+            self.record(direction, &delayed.frame, FrameOutcome::CUT);
+            return;
         }
+
+        let is_reset = self.answer_if_reset(direction.from, &delayed.headers, transmit);
+        if is_reset {
+            self.record(direction, &delayed.frame, FrameOutcome::RESET);
+            return;
+        }
+
+        self.deliver(direction, &delayed.frame, transmit);
     }
 
-    fn deliver(&mut self, pair: Pair, frame: &[u8], transmit: Transmit<'_>) {
-        self.record(
-            pair,
-            frame,
-            if transmit(pair.1, frame) {
-                Fate::Passed
-            } else {
-                Fate::Overload
-            },
-        );
-    }
-
-    fn record(&mut self, pair: Pair, frame: &[u8], fate: Fate) {
-        let counts = &mut self.link(pair).counts;
-        let (count, comment) = match fate {
-            Fate::Passed => (&mut counts.passed, None),
-            Fate::Dropped(why) => (&mut counts.dropped, Some(why)),
-            Fate::Overload => (&mut counts.overload, Some("lost: overload")),
+    fn deliver(&mut self, direction: Direction, frame: &[u8], transmit: Transmit<'_>) {
+        let had_room = transmit(direction.to, frame);
+        let outcome = if had_room {
+            FrameOutcome::Passed
+        } else {
+            FrameOutcome::Overload
         };
-        *count += 1;
-        self.capture.add(&frame[PACKET..], comment);
+        self.record(direction, frame, outcome);
     }
 
-    fn link(&mut self, pair: Pair) -> &mut Link {
+    /// Counts a frame, and adds it to the capture.
+    fn record(&mut self, direction: Direction, frame: &[u8], outcome: FrameOutcome) {
+        let counts = &mut self.link(direction).counts;
+        let comment = match outcome {
+            FrameOutcome::Passed => {
+                counts.passed += 1;
+                None
+            }
+            FrameOutcome::Dropped(comment) => {
+                counts.dropped += 1;
+                Some(comment)
+            }
+            FrameOutcome::Overload => {
+                counts.overload += 1;
+                Some("lost: overload")
+            }
+        };
+        self.capture.add(frame::ip_packet(frame), comment);
+    }
+
+    fn link(&mut self, direction: Direction) -> &mut Link {
         self.links
-            .entry(pair)
-            .or_insert_with(|| Link::new(self.seed, pair))
+            .entry(direction)
+            .or_insert_with(|| Link::new(self.seed, direction))
     }
 
     /// Activates a rule, and returns its number.
     pub fn inject(&mut self, rule: Rule) -> u64 {
-        self.serial += 1;
-        self.rules.insert(self.serial, (rule, 0));
-        self.serial
+        let number = self.next_serial();
+        self.rules.insert(number, ActiveRule { rule, hits: 0 });
+        number
     }
 
-    /// Removes rules. Frames that those rules were delaying are rescheduled according to the
-    /// remaining rules.
+    /// Removes rules, and returns their hit counts. Frames that those rules were delaying are
+    /// rescheduled according to the remaining rules.
     pub(crate) fn heal(&mut self, numbers: &[u64], now: Instant, transmit: Transmit<'_>) -> Hits {
-        let healed: Vec<_> = numbers
-            .iter()
-            .filter_map(|number| self.rules.remove_entry(number))
-            .collect();
-        let delays =
-            |effect: &Effect| effect.delay.or(effect.jitter).is_some() || effect.rate.is_some();
-        let delaying: Vec<_> = healed
-            .iter()
-            .map(|(_, (rule, _))| rule)
-            .filter(|rule| delays(&rule.effect))
-            .collect();
-        let mut cleared = BTreeSet::new();
-        for ((mut at, number), held) in std::mem::take(&mut self.held) {
-            if delaying
-                .iter()
-                .any(|rule| rule.meets(held.pair.0, held.pair.1, held.headers.ports()))
-            {
-                let (effect, queues) = self.effect(held.pair, &held.headers, delays);
-                let link = self.link(held.pair);
-                if cleared.insert(held.pair) {
-                    link.clear();
-                }
-                at = link
-                    .arrival(&effect, queues, held.frame.len() - PACKET, held.sent)
-                    .unwrap_or(at);
+        let mut hits = Hits::new();
+        let mut healed_delays = Vec::new();
+        for &number in numbers {
+            let Some(healed) = self.rules.remove(&number) else {
+                continue;
+            };
+            hits.insert(number, healed.hits);
+            if healed.rule.effect.slows_link() {
+                healed_delays.push(healed.rule);
             }
-            self.held.insert((at, number), held);
         }
+
+        self.reschedule_frames_of(&healed_delays);
         self.release(now, transmit);
-        healed
-            .into_iter()
-            .map(|(number, (_, hits))| (number, hits))
-            .collect()
+        hits
     }
 
-    /// Resets the `local` side of a TCP connection. A RST must carry the exact sequence number, so
-    /// this first sends one of the [`PROBES`]. If the member answers, `rejects` sends the RST.
+    /// Gives each delayed frame that matches one of the `healed` rules the arrival time that it
+    /// would have had without them.
+    fn reschedule_frames_of(&mut self, healed: &[Rule]) {
+        let mut cleared_links = BTreeSet::new();
+
+        for (mut order, delayed) in mem::take(&mut self.delayed) {
+            let direction = delayed.direction;
+            let ports = delayed.headers.ports();
+            if healed.iter().any(|rule| rule.matches(direction, ports)) {
+                let conditions = self.apply_rules(direction, &delayed.headers, Effect::slows_link);
+                let link = self.link(direction);
+
+                // The queues of the link still have the old times of its frames.
+                let is_first_of_link = cleared_links.insert(direction);
+                if is_first_of_link {
+                    link.clear_queues();
+                }
+
+                // If a rate limit would drop the frame now, the frame keeps its old time.
+                let packet_bytes = frame::ip_packet(&delayed.frame).len();
+                if let Some(time) = link.schedule(&conditions, packet_bytes, delayed.sent_at) {
+                    order.time = time;
+                }
+            }
+            self.delayed.insert(order, delayed);
+        }
+    }
+
+    /// Begins to reset the `local` end of a TCP connection, by sending `probe`, one of the
+    /// [`PROBES`]. If the member answers, [`receive`](Self::receive) sends the RST.
     pub fn reset(
         &mut self,
         member: u8,
@@ -294,66 +386,74 @@ impl Forwarder {
         probe: Segment,
         transmit: Transmit<'_>,
     ) {
-        self.reset.insert((local, remote), false);
-        self.forge(member, &frame::segment(remote, local, probe), transmit);
+        let end = ConnectionEnd { local, remote };
+        self.resets.insert(end, ResetProgress::ProbeSent);
+        self.send_as_remote_end(member, end, probe, transmit);
     }
 
-    pub(crate) fn has_sent_reset(&self, local: SocketAddrV4, remote: SocketAddrV4) -> bool {
-        self.reset.get(&(local, remote)) == Some(&true)
+    pub(crate) fn has_sent_reset(&self, end: ConnectionEnd) -> bool {
+        self.resets.get(&end) == Some(&ResetProgress::RstSent)
     }
 
-    /// Whether a frame belongs to a connection that was reset. If so, answers with a RST.
-    fn rejects(&mut self, from: u8, headers: &Headers, transmit: Transmit<'_>) -> bool {
-        let Headers {
-            source,
-            destination,
-            tcp,
-            ..
-        } = *headers;
-        match tcp {
-            Some(Tcp::Open) => {
+    /// Answers a frame of the member `from` with a RST, if its end of the connection was reset.
+    /// Returns whether it did, in which case the frame must be dropped.
+    fn answer_if_reset(&mut self, from: u8, headers: &Headers, transmit: Transmit<'_>) -> bool {
+        let sender = ConnectionEnd {
+            local: headers.source,
+            remote: headers.destination,
+        };
+
+        match headers.tcp {
+            Some(TcpKind::Open) => {
                 // A new connection is reusing these ports, so stop treating them as reset.
-                self.reset.remove(&(source, destination));
-                self.reset.remove(&(destination, source));
+                self.resets.remove(&sender);
+                self.resets.remove(&sender.other_end());
                 false
             }
-            Some(Tcp::Acknowledge(expected)) if self.reset.contains_key(&(source, destination)) => {
-                self.reset.insert((source, destination), true);
-                self.forge(
-                    from,
-                    &frame::segment(destination, source, Segment::Rst(expected)),
-                    transmit,
-                );
+            Some(TcpKind::Acknowledge(expected)) if self.resets.contains_key(&sender) => {
+                self.resets.insert(sender, ResetProgress::RstSent);
+                self.send_as_remote_end(from, sender, Segment::Rst(expected), transmit);
                 true
             }
             _ => false,
         }
     }
 
-    fn forge(&mut self, to: u8, frame: &[u8], transmit: Transmit<'_>) {
-        // It is harmless if the member's buffer has no room for this frame, because `rejects`
-        // answers the connection's next segment with a RST.
-        transmit(to, frame);
-        self.capture.add(&frame[PACKET..], Some("injected: reset"));
+    /// Sends a segment to `end`, which is on `member`, as if the other end had sent it.
+    fn send_as_remote_end(
+        &mut self,
+        member: u8,
+        end: ConnectionEnd,
+        segment: Segment,
+        transmit: Transmit<'_>,
+    ) {
+        let frame = frame::segment(end.remote, end.local, segment);
+        // It is harmless if the member's buffer has no room for this frame, because
+        // `answer_if_reset` answers the connection's next segment with a RST.
+        transmit(member, &frame);
+        self.capture
+            .add(frame::ip_packet(&frame), Some("injected: reset"));
     }
 
     pub(crate) fn needs_small_frames(&self, member: u8) -> bool {
         self.rules
             .values()
-            .any(|(rule, _)| rule.needs_small_frames(member))
+            .any(|active| active.rule.needs_small_frames(member))
     }
 
+    /// Returns the counts of the frames that reached the forwarder. `Traffic::unread` is empty.
     pub(crate) fn traffic(&self) -> Traffic {
         let pairs = self
             .links
             .iter()
-            .map(|(pair, link)| (*pair, link.counts))
+            .map(|(direction, link)| ((direction.from, direction.to), link.counts))
             .collect();
         let hits = self
             .rules
             .iter()
-            .map(|(number, (_, hits))| (*number, *hits))
+            .map(|(number, active)| (*number, active.hits))
             .collect();
+
         Traffic {
             pairs,
             hits,

@@ -18,22 +18,25 @@ use socket2::{Domain, Type};
 use tokio::net::{TcpSocket, TcpStream};
 
 use crate::os;
-use crate::protocol::{self, Request, Setup};
+use crate::protocol::{self, Request, Setup, SocketArguments};
 use crate::rule::MemberSet;
 use crate::subnet::{NODES, Subnet, TEST_MEMBER};
 
 /// How long a switch may take to answer.
-const ANSWER: Duration = Duration::from_secs(30);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The number of subnets, and so of the networks that can exist at once.
+const SUBNET_COUNT: usize = 256;
 
 /// The latest network of each subnet.
 static NETWORKS: Mutex<BTreeMap<Subnet, Weak<Network>>> = Mutex::new(BTreeMap::new());
 
-/// The id of the latest network in each subnet, or 0 if there was none. A signal handler may read
-/// this array.
+/// The id of the latest network in each subnet, or 0 if there was none. The sockets of a network
+/// have its id as their `SO_MARK`. A signal handler may read this array, so it has no lock.
 ///
 /// The id stays set after the network ends. A client that reconnects then gets an error, instead of
 /// sending packets to the machine's real network.
-static MARKS: [AtomicU32; 256] = [const { AtomicU32::new(0) }; 256];
+static MARKS: [AtomicU32; SUBNET_COUNT] = [const { AtomicU32::new(0) }; SUBNET_COUNT];
 
 #[derive(Debug)]
 pub struct Network {
@@ -48,6 +51,7 @@ pub struct Network {
 struct Addresses {
     /// The reserved member numbers, each with the names of its peers.
     reserved: BTreeMap<u8, BTreeSet<String>>,
+    /// The member number that was reserved last.
     latest: u8,
 }
 
@@ -61,37 +65,21 @@ pub async fn unblocked<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'stat
 }
 
 impl Network {
-    /// Registers a new network in a free subnet. Subnets are assigned round-robin, because a client
-    /// may still have connections to the addresses of an earlier network.
+    /// Registers a new network in a free subnet. `switch` is the pid of its switch, and `socket` is
+    /// connected to that process.
     pub fn register(seed: u64, switch: u32, socket: UnixStream) -> io::Result<Arc<Self>> {
-        static NEXT: AtomicU32 = AtomicU32::new(1);
         socket.set_nonblocking(false)?;
-        socket.set_read_timeout(Some(ANSWER))?;
+        socket.set_read_timeout(Some(ANSWER_TIMEOUT))?;
+
         let mut networks = NETWORKS.lock();
-        let ids = (0..=u8::MAX).map(|_| NEXT.fetch_add(1, Ordering::Relaxed));
-        let is_free = |setup: &Setup| {
-            networks
-                .get(&setup.subnet)
-                .is_none_or(|it| it.strong_count() == 0)
-        };
-        let setup = ids
-            .map(|id| Setup {
-                id,
-                subnet: Subnet(id as u8),
-                seed,
-            })
-            .find(is_free);
-        let setup = setup.ok_or_else(|| {
-            io::Error::other(
-                "this process has 256 networks, which is the maximum: run fewer tests at once",
-            )
-        })?;
+        let setup = allocate_subnet(&networks, seed)?;
         let network = Arc::new(Self {
             setup,
             switch,
             socket: Mutex::new(socket),
             addresses: Mutex::default(),
         });
+
         networks.insert(setup.subnet, Arc::downgrade(&network));
         MARKS[usize::from(setup.subnet.0)].store(setup.id, Ordering::Release);
         Ok(network)
@@ -99,21 +87,25 @@ impl Network {
 
     /// Returns the network with this id and address, or `None` if that network has ended.
     pub fn of(id: u32, ip: Ipv4Addr) -> Option<Arc<Self>> {
-        let network = NETWORKS.lock().get(&Subnet::of(ip)?)?.upgrade();
+        let network = NETWORKS.lock().get(&Subnet::containing(ip)?)?.upgrade();
         network.filter(|network| network.setup.id == id)
     }
 
-    /// Reserves a free member number. Returns `None` if all member numbers are reserved.
+    /// Reserves a free member number, round-robin. Returns `None` if all member numbers are
+    /// reserved.
     pub fn reserve(&self) -> Option<u8> {
         let mut addresses = self.addresses.lock();
-        let member = (addresses.latest + 1..NODES.end)
+        let after_latest = addresses.latest + 1..NODES.end;
+        let member = after_latest
             .chain(NODES)
             .find(|member| !addresses.reserved.contains_key(member))?;
+
         addresses.reserved.insert(member, BTreeSet::new());
         addresses.latest = member;
         Some(member)
     }
 
+    /// Frees member numbers that [`reserve`](Self::reserve) has returned.
     pub fn give_back(&self, members: &MemberSet) {
         self.addresses
             .lock()
@@ -121,7 +113,7 @@ impl Network {
             .retain(|member, _| !members.contains(member));
     }
 
-    /// The names of the peers on these members.
+    /// Returns the names of the peers on these members.
     pub fn peers(&self, members: &MemberSet) -> Vec<String> {
         let addresses = self.addresses.lock();
         members
@@ -132,38 +124,47 @@ impl Network {
             .collect()
     }
 
-    /// Returns the namespaces of `member`, which the peer `name` will join.
+    /// Returns the paths of the namespaces of `member`, which the peer `name` will join.
     ///
     /// This also creates the namespaces of all other reserved members. A connection to a member
     /// whose peer has not started yet is then refused immediately.
     pub fn namespaces(&self, member: u8, name: Option<String>) -> io::Result<Vec<String>> {
         let mut addresses = self.addresses.lock();
-        addresses.reserved.entry(member).or_default().extend(name);
+        let peer_names = addresses.reserved.entry(member).or_default();
+        if let Some(name) = name {
+            peer_names.insert(name);
+        }
         let highest = addresses
             .reserved
             .range(NODES)
             .next_back()
             .map_or(0, |(member, _)| *member);
         drop(addresses);
-        self.ask::<Result<_, String>>(&Request::Namespaces { member, highest })?
-            .map_err(io::Error::other)
+
+        let paths: Result<Vec<String>, String> =
+            self.ask(&Request::Namespaces { member, highest })?;
+        paths.map_err(io::Error::other)
     }
 
-    /// Creates a socket in the namespace of `member`. `arguments` are the arguments of `socket(2)`.
-    fn socket(&self, member: u8, arguments: [i32; 3]) -> io::Result<OwnedFd> {
-        self.exchange(&Request::Socket { member, arguments }, |socket| {
-            Ok(match protocol::receive(socket)? {
-                Ok(()) => os::receive_socket(socket)?.ok_or_else(|| Errno::MFILE.into()),
-                Err(errno) => Err(io::Error::from_raw_os_error(errno)),
-            })
-        })?
+    /// Creates a socket in the namespace of `member`.
+    fn create_socket(&self, member: u8, arguments: SocketArguments) -> io::Result<OwnedFd> {
+        let socket = self.exchange(
+            &Request::Socket { member, arguments },
+            receive_created_socket,
+        )?;
+        socket.map_err(io::Error::from_raw_os_error)
     }
 
     /// Connects to `to` from `member`. Call it on the I/O thread.
     pub async fn connect(self: Arc<Self>, member: u8, to: SocketAddr) -> io::Result<TcpStream> {
-        let arguments = [Domain::for_address(to).into(), Type::STREAM.into(), 0];
-        let socket =
-            std::net::TcpStream::from(unblocked(move || self.socket(member, arguments)).await?);
+        let arguments = SocketArguments {
+            domain: Domain::for_address(to).into(),
+            kind: Type::STREAM.into(),
+            protocol: 0,
+        };
+        let socket = unblocked(move || self.create_socket(member, arguments)).await?;
+
+        let socket = std::net::TcpStream::from(socket);
         socket.set_nonblocking(true)?;
         TcpSocket::from_std_stream(socket).connect(to).await
     }
@@ -173,28 +174,33 @@ impl Network {
         self.exchange(request, protocol::receive)
     }
 
+    /// Sends a request, and reads its answer with `receive`. An error ends the connection to the
+    /// switch for good.
     fn exchange<A>(
         &self,
         request: &impl Serialize,
         receive: fn(&UnixStream) -> io::Result<A>,
     ) -> io::Result<A> {
         let socket = self.socket.lock();
-        protocol::send(&socket, request)
-            .and_then(|()| receive(&socket))
-            .map_err(|error| {
-                // Close the socket, so that a late answer is not mistaken for the answer to the
-                // next request. The shutdown fails if the switch has already exited.
-                let _ = socket.shutdown(Shutdown::Both);
-                let what = if error.kind() == io::ErrorKind::WouldBlock {
-                    "does not answer"
-                } else {
-                    "has ended"
-                };
-                io::Error::other(format!(
-                    "the switch of the network (os pid {}) {what}",
-                    self.switch
-                ))
-            })
+        let error = match protocol::send(&socket, request).and_then(|()| receive(&socket)) {
+            Ok(answer) => return Ok(answer),
+            Err(error) => error,
+        };
+
+        // Close the socket, so that a late answer is not mistaken for the answer to the next
+        // request. The shutdown fails if the switch has already exited.
+        let _ = socket.shutdown(Shutdown::Both);
+
+        let has_timed_out = error.kind() == io::ErrorKind::WouldBlock;
+        let problem = if has_timed_out {
+            "does not answer"
+        } else {
+            "has ended"
+        };
+        Err(io::Error::other(format!(
+            "the switch of the network (os pid {}) {problem}",
+            self.switch
+        )))
     }
 
     /// Frees the subnet. The caller kills the switch.
@@ -203,23 +209,60 @@ impl Network {
     }
 }
 
+/// Returns the setup of a new network, with a fresh id and a free subnet. Subnets are assigned
+/// round-robin, because a client may still have connections to the addresses of an earlier network.
+fn allocate_subnet(networks: &BTreeMap<Subnet, Weak<Network>>, seed: u64) -> io::Result<Setup> {
+    static NEXT_ID: AtomicU32 = AtomicU32::new(1);
+
+    for _ in 0..SUBNET_COUNT {
+        let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+        // The lowest byte of the id selects the subnet.
+        let subnet = Subnet(id as u8);
+
+        let is_free = networks
+            .get(&subnet)
+            .is_none_or(|network| network.strong_count() == 0);
+        if is_free {
+            return Ok(Setup { id, subnet, seed });
+        }
+    }
+    Err(io::Error::other(
+        "this process has 256 networks, which is the maximum: run fewer tests at once",
+    ))
+}
+
+/// Receives the answer to [`Request::Socket`]. The inner error is the `errno` of this one request,
+/// and the outer error means that the connection to the switch is broken.
+fn receive_created_socket(switch: &UnixStream) -> io::Result<Result<OwnedFd, i32>> {
+    let status: Result<(), i32> = protocol::receive(switch)?;
+    if let Err(errno) = status {
+        return Ok(Err(errno));
+    }
+
+    let socket = os::receive_socket(switch)?;
+    Ok(socket.ok_or(Errno::MFILE.raw_os_error()))
+}
+
 /// Lets all threads of this process reach the networks. Fails on a platform that has no networks.
 pub fn redirect_process() -> io::Result<()> {
-    os::redirect_process(has_network, mark_of, client_socket)
+    os::redirect_process(has_had_network, network_id_of, create_client_socket)
 }
 
-fn mark_of(ip: Ipv4Addr) -> Option<u32> {
-    let subnet = Subnet::of(ip)?;
-    Some(MARKS[usize::from(subnet.0)].load(Ordering::Acquire)).filter(|mark| *mark != 0)
+/// Returns the id of the latest network with this address, even if that network has ended.
+fn network_id_of(ip: Ipv4Addr) -> Option<u32> {
+    let subnet = Subnet::containing(ip)?;
+    let id = MARKS[usize::from(subnet.0)].load(Ordering::Acquire);
+    (id != 0).then_some(id)
 }
 
-fn has_network() -> bool {
+fn has_had_network() -> bool {
     MARKS.iter().any(|mark| mark.load(Ordering::Acquire) != 0)
 }
 
-fn client_socket(ip: Ipv4Addr, arguments: [i32; 3]) -> io::Result<OwnedFd> {
-    let network = mark_of(ip).and_then(|id| Network::of(id, ip));
-    network
-        .ok_or(Errno::NETUNREACH)?
-        .socket(TEST_MEMBER, arguments)
+/// Creates a socket for the test's own code, in the network that has the address `ip`.
+fn create_client_socket(ip: Ipv4Addr, arguments: SocketArguments) -> io::Result<OwnedFd> {
+    let network = network_id_of(ip)
+        .and_then(|id| Network::of(id, ip))
+        .ok_or(Errno::NETUNREACH)?;
+    network.create_socket(TEST_MEMBER, arguments)
 }

@@ -1,5 +1,17 @@
 //! The messages between an origin and a switch. Both sides run the same executable, and each
 //! request has exactly one answer.
+//!
+//! A message consists of its length, as a native `usize`, and its encoding by postcard. The origin
+//! first sends a [`Setup`], and then any number of [`Request`]s:
+//!
+//! ```text
+//! origin                                  switch
+//! Setup { id, subnet, seed }              None
+//! Namespaces { member: 1, highest: 3 }    Ok(["/proc/<pid>/ns/user", ...])
+//! Inject(a cut between 1 and 2)           1
+//! Heal([1])                               {1: 42}, if the cut has dropped 42 frames
+//! (closes the socket)                     (exits)
+//! ```
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -15,7 +27,7 @@ use crate::subnet::Subnet;
 pub const SWITCH: &str = "--peer-switch=1";
 
 /// The first message to a switch. The answer is an `Option<(bool, String)>`, which is `None` on
-/// success. On failure, the `bool` tells whether the system refused to support a network, and the
+/// success. On failure, the `bool` says whether the system refused to support a network, and the
 /// `String` is the error text.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Setup {
@@ -27,11 +39,14 @@ pub struct Setup {
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Request {
     /// Creates all members up to `highest`. The answer is a `Result<Vec<String>, String>` with the
-    /// namespaces of `member`.
+    /// paths of the namespaces of `member`.
     Namespaces { member: u8, highest: u8 },
-    /// Creates a socket on `member` by calling `socket(2)` with `arguments`. The answer is a
-    /// `Result<(), i32>`, followed on success by the socket.
-    Socket { member: u8, arguments: [i32; 3] },
+    /// Creates a socket on `member`. The answer is a `Result<(), i32>` with the `errno`, followed
+    /// on success by the socket.
+    Socket {
+        member: u8,
+        arguments: SocketArguments,
+    },
     /// Adds a fault rule. The answer is the number assigned to the rule.
     Inject(Rule),
     /// Removes the rules with these numbers. The answer is the [`Hits`] of the rules that were
@@ -47,6 +62,14 @@ pub enum Request {
     HasDelayedFrames,
     /// Requests the packet capture. The answer is the content of a pcapng file.
     Capture,
+}
+
+/// The arguments of `socket(2)`.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct SocketArguments {
+    pub(crate) domain: i32,
+    pub(crate) kind: i32,
+    pub(crate) protocol: i32,
 }
 
 /// The number of frames that each rule has matched, keyed by rule number.
@@ -73,14 +96,17 @@ pub struct Counts {
 
 pub(crate) fn send(mut socket: &UnixStream, message: &impl Serialize) -> io::Result<()> {
     let bytes = postcard::to_extend(message, Vec::new()).map_err(io::Error::other)?;
-    socket.write_all(&[&bytes.len().to_ne_bytes(), &bytes[..]].concat())
+    let length = bytes.len().to_ne_bytes();
+    socket.write_all(&[&length[..], &bytes].concat())
 }
 
 pub(crate) fn receive<M: DeserializeOwned>(mut socket: &UnixStream) -> io::Result<M> {
-    let (mut length, mut bytes) = ([0; size_of::<usize>()], Vec::new());
+    let mut length = [0; size_of::<usize>()];
     socket.read_exact(&mut length)?;
-    socket
-        .take(usize::from_ne_bytes(length) as u64)
-        .read_to_end(&mut bytes)?;
+    let length = usize::from_ne_bytes(length);
+
+    // The buffer grows with the bytes that arrive, so a wrong length allocates nothing.
+    let mut bytes = Vec::new();
+    socket.take(length as u64).read_to_end(&mut bytes)?;
     postcard::from_bytes(&bytes).map_err(io::Error::other)
 }

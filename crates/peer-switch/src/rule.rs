@@ -1,4 +1,13 @@
 //! A network fault as data: which frames it matches, and what it does to them.
+//!
+//! A rule divides members into *sides*, and matches the frames between different sides:
+//!
+//! ```text
+//! sides                      options          matched frames
+//! {1}, {2, 3}                                 1 ⇄ 2, 1 ⇄ 3
+//! {1}, {2, 3}                is_one_way       1 → 2, 1 → 3
+//! {1}, {2}, {3}, {4}         ring_reach: 1    1 ⇄ 3, 2 ⇄ 4; neighbors in the ring are spared
+//! ```
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -8,10 +17,17 @@ use peer_base::util::timeouts;
 use serde::{Deserialize, Serialize};
 
 /// The maximum delay and jitter. For a longer outage, a test should cut the link instead.
-const LONGEST_DELAY: Duration = Duration::from_secs(3600);
+const MAX_DELAY: Duration = Duration::from_secs(3600);
 
 /// A set of members, identified by their member numbers.
 pub type MemberSet = BTreeSet<u8>;
+
+/// The sending and the receiving member of a frame.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Direction {
+    pub(crate) from: u8,
+    pub(crate) to: u8,
+}
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Rule {
@@ -28,37 +44,52 @@ pub struct Rule {
 }
 
 impl Rule {
-    pub(crate) fn meets(&self, from: u8, to: u8, ports: [u16; 2]) -> bool {
-        let leads_there = |side: usize| {
-            let is_far = |other: &usize| {
-                let distance = side.abs_diff(*other);
-                distance.min(self.sides.len() - distance) > self.ring_reach
-            };
-            let first = if self.is_one_way { side } else { 0 };
-            (first..self.sides.len())
-                .filter(is_far)
-                .any(|other| self.sides[other].contains(&to))
-        };
-        self.port.is_none_or(|port| ports.contains(&port))
-            && (0..self.sides.len())
-                .any(|side| self.sides[side].contains(&from) && leads_there(side))
+    /// Whether the rule matches a frame. `ports` has its source port and its destination port.
+    pub(crate) fn matches(&self, direction: Direction, ports: [u16; 2]) -> bool {
+        if let Some(port) = self.port
+            && !ports.contains(&port)
+        {
+            return false;
+        }
+
+        // A member may be on several sides.
+        self.sides_with(direction.from).any(|from_side| {
+            (0..self.sides.len()).any(|to_side| {
+                self.separates(from_side, to_side) && self.sides[to_side].contains(&direction.to)
+            })
+        })
+    }
+
+    /// Returns the indices of the sides that have `member`.
+    fn sides_with(&self, member: u8) -> impl Iterator<Item = usize> {
+        (0..self.sides.len()).filter(move |side| self.sides[*side].contains(&member))
+    }
+
+    /// Whether the rule matches the frames from one side to another side.
+    fn separates(&self, from_side: usize, to_side: usize) -> bool {
+        if self.is_one_way && to_side < from_side {
+            return false;
+        }
+
+        // The default reach of 0 spares only the frames within one side.
+        let distance = from_side.abs_diff(to_side);
+        let distance_in_ring = distance.min(self.sides.len() - distance);
+        distance_in_ring > self.ring_reach
     }
 
     /// Whether this rule needs `member` to send frames of normal size. A member can otherwise batch
     /// many packets into one 64 KiB frame, which the rule would treat as a single packet.
     pub(crate) fn needs_small_frames(&self, member: u8) -> bool {
-        let Effect {
-            loss,
-            duplicate,
-            reorder,
-            rate,
-            ..
-        } = self.effect;
-        (loss.or(duplicate).or(reorder).is_some() || rate.is_some())
-            && self.sides.iter().any(|it| it.contains(&member))
+        let depends_on_frame_size = self.effect.loss.is_some()
+            || self.effect.duplicate.is_some()
+            || self.effect.reorder.is_some()
+            || self.effect.rate.is_some();
+        depends_on_frame_size && self.sides.iter().any(|side| side.contains(&member))
     }
 }
 
+/// What a rule does to the frames that it matches. `loss`, `duplicate` and `reorder` are the
+/// probabilities with which that happens to each frame.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Effect {
     pub is_cut: bool,
@@ -92,61 +123,78 @@ impl Effect {
         }
     }
 
-    fn times(&self) -> impl Iterator<Item = (&str, Duration)> {
-        [("delay", self.delay), ("jitter", self.jitter)]
-            .into_iter()
-            .filter_map(|(name, time)| Some((name, time?)))
+    /// Whether the effect sets a delay, a jitter or a rate limit.
+    pub(crate) fn slows_link(&self) -> bool {
+        self.delay.is_some() || self.jitter.is_some() || self.rate.is_some()
     }
 
-    fn shares(&self) -> impl Iterator<Item = (&str, f64)> {
-        let all = [
+    /// Returns the name and the value of each duration that is set.
+    fn durations(&self) -> impl Iterator<Item = (&str, Duration)> {
+        [("delay", self.delay), ("jitter", self.jitter)]
+            .into_iter()
+            .filter_map(|(name, duration)| Some((name, duration?)))
+    }
+
+    /// Returns the name and the value of each probability that is set.
+    fn probabilities(&self) -> impl Iterator<Item = (&str, f64)> {
+        let probabilities = [
             ("loss", self.loss),
             ("duplicate", self.duplicate),
             ("reorder", self.reorder),
         ];
-        all.into_iter()
-            .filter_map(|(name, share)| Some((name, share?)))
+        probabilities
+            .into_iter()
+            .filter_map(|(name, probability)| Some((name, probability?)))
     }
 
     /// Returns the reason why this effect is invalid, or `None` if it is valid.
     pub fn problem(&self) -> Option<String> {
-        if let Some((name, share)) = self
-            .shares()
-            .find(|(_, share)| !(0.0..=1.0).contains(share))
-        {
-            return Some(format!(
-                "`{name}({share})` is not between 0 and 1: write 0.05 for 5 %"
-            ));
+        for (name, probability) in self.probabilities() {
+            if !(0.0..=1.0).contains(&probability) {
+                return Some(format!(
+                    "`{name}({probability})` is not between 0 and 1: write 0.05 for 5 %"
+                ));
+            }
         }
-        if let Some((name, _)) = self.times().find(|(_, time)| *time > LONGEST_DELAY) {
-            return Some(format!(
-                "`{name}` is longer than an hour: to block the traffic completely, use `cut`"
-            ));
+        for (name, duration) in self.durations() {
+            if duration > MAX_DELAY {
+                return Some(format!(
+                    "`{name}` is longer than an hour: to block the traffic completely, use `cut`"
+                ));
+            }
         }
+
         if self.rate == Some(0) {
             return Some("`rate(0)` lets nothing pass: use `cut`".to_owned());
         }
-        let is_empty = *self == Self::default();
-        is_empty.then(|| {
-            "the fault has no effect: add `delay`, `jitter`, `loss`, `duplicate`, `reorder` or \
-             `rate`"
-                .to_owned()
-        })
+        if *self == Self::default() {
+            return Some(
+                "the fault has no effect: add `delay`, `jitter`, `loss`, `duplicate`, `reorder` or \
+                 `rate`"
+                    .to_owned(),
+            );
+        }
+        None
     }
 }
 
 impl fmt::Display for Effect {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut parts: Vec<String> = self.is_cut.then(|| "cut".to_owned()).into_iter().collect();
-        parts.extend(
-            self.times()
-                .map(|(name, time)| format!("{name} {}", timeouts::format_duration(time))),
-        );
-        parts.extend(
-            self.shares()
-                .map(|(name, share)| format!("{name} {} %", (share * 100.0) as f32)),
-        );
-        parts.extend(self.rate.map(|rate| format!("rate {rate} B/s")));
+        let mut parts = Vec::new();
+        if self.is_cut {
+            parts.push("cut".to_owned());
+        }
+        for (name, duration) in self.durations() {
+            parts.push(format!("{name} {}", timeouts::format_duration(duration)));
+        }
+        for (name, probability) in self.probabilities() {
+            // As an `f64`, 0.07 would print as 7.000000000000001 %.
+            let percent = (probability * 100.0) as f32;
+            parts.push(format!("{name} {percent} %"));
+        }
+        if let Some(rate) = self.rate {
+            parts.push(format!("rate {rate} B/s"));
+        }
         f.write_str(&parts.join(", "))
     }
 }

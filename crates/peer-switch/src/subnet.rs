@@ -16,7 +16,7 @@ pub const NODES: Range<u8> = 1..TEST_MEMBER;
 pub struct Subnet(pub u8);
 
 impl Subnet {
-    pub(crate) fn of(ip: Ipv4Addr) -> Option<Self> {
+    pub(crate) fn containing(ip: Ipv4Addr) -> Option<Self> {
         let [198, 19, number, _] = ip.octets() else {
             return None;
         };
@@ -27,13 +27,13 @@ impl Subnet {
         Ipv4Addr::new(198, 19, self.0, member)
     }
 
-    /// The member number of an address in this subnet.
+    /// Returns the member number of an address in this subnet.
     pub(crate) fn member(self, ip: Ipv4Addr) -> Option<u8> {
-        (Self::of(ip) == Some(self)).then(|| ip.octets()[3])
+        (Self::containing(ip) == Some(self)).then(|| ip.octets()[3])
     }
 
     /// Whether this is a broadcast or multicast address, whose frames go to every member.
-    pub(crate) fn is_for_all(self, ip: Ipv4Addr) -> bool {
+    pub(crate) fn is_for_all_members(self, ip: Ipv4Addr) -> bool {
         ip.is_multicast() || ip.is_broadcast() || ip == self.ip(u8::MAX)
     }
 }

@@ -3,15 +3,15 @@
 use std::net::SocketAddrV4;
 use std::time::{Duration, Instant};
 
-use crate::forwarder::{Forwarder, HELD_BYTES};
-use crate::frame::{self, Headers, PACKET};
+use crate::forwarder::{Forwarder, MAX_DELAYED_BYTES};
+use crate::frame::{self, Headers, PACKET_OFFSET};
 use crate::protocol::Counts;
 use crate::rule::{Effect, Rule};
 use crate::subnet::Subnet;
 
 const SUBNET: Subnet = Subnet(1);
 const MS: Duration = Duration::from_millis(1);
-const SIZE: usize = 1000;
+const PACKET_BYTES: usize = 1000;
 
 /// Sends a packet every millisecond. Returns the packet number and time of each arrival, and the
 /// link's counters.
@@ -26,8 +26,7 @@ fn run_with_ports(
     rules: impl IntoIterator<Item = (Option<u16>, Effect)>,
     packets: u16,
 ) -> (Vec<(u16, Duration)>, Counts) {
-    let (mut forwarder, start, mut arrived) =
-        (Forwarder::new(SUBNET, seed), Instant::now(), Vec::new());
+    let mut forwarder = Forwarder::new(SUBNET, seed);
     forwarder.members = [1, 2].into();
     for (port, effect) in rules {
         forwarder.inject(Rule {
@@ -37,29 +36,37 @@ fn run_with_ports(
             ..Rule::default()
         });
     }
-    let mut unsent = (0..packets)
-        .map(|number| (number, start + MS * number.into()))
-        .peekable();
-    while let Some(now) = unsent
-        .peek()
-        .map(|(_, at)| *at)
-        .into_iter()
-        .chain(forwarder.next_arrival())
-        .min()
-    {
+
+    let start = Instant::now();
+    let mut unsent = (0..packets).peekable();
+    let mut arrived = Vec::new();
+    loop {
+        // The clock jumps to the next event.
+        let next_send = unsent.peek().map(|&number| start + MS * number.into());
+        let Some(now) = next_send.into_iter().chain(forwarder.next_arrival()).min() else {
+            break;
+        };
+
         let mut transmit = |_, frame: &[u8]| {
             arrived.push((Headers::of(frame).unwrap().source.port(), now - start));
             true
         };
         forwarder.release(now, &mut transmit);
-        if let Some((number, _)) = unsent.next_if(|(_, at)| *at == now) {
-            let [from, to] = [1, 2].map(|member| SocketAddrV4::new(SUBNET.ip(member), number));
-            let mut frame = frame::segment(from, to, frame::Segment::Syn);
-            frame.resize(PACKET + SIZE, 0);
-            forwarder.receive(1, &frame, now, &mut transmit);
+        if next_send == Some(now) {
+            let number = unsent.next().unwrap();
+            forwarder.receive(1, &numbered_frame(number), now, &mut transmit);
         }
     }
     (arrived, forwarder.traffic().pairs[&(1, 2)])
+}
+
+/// Builds a frame from member 1 to member 2, with `number` as both ports.
+fn numbered_frame(number: u16) -> Vec<u8> {
+    let from = SocketAddrV4::new(SUBNET.ip(1), number);
+    let to = SocketAddrV4::new(SUBNET.ip(2), number);
+    let mut frame = frame::segment(from, to, frame::Segment::Syn);
+    frame.resize(PACKET_OFFSET + PACKET_BYTES, 0);
+    frame
 }
 
 fn delay(delay: Duration) -> Effect {
@@ -102,14 +109,11 @@ fn faults_add_up_and_the_newer_value_counts() {
 
 #[test]
 fn jitter_stays_in_its_range_and_keeps_the_order() {
-    let (arrived, _) = run(
-        1,
-        &[Effect {
-            jitter: Some(MS * 2),
-            ..delay(MS * 20)
-        }],
-        1000,
-    );
+    let jitter = Effect {
+        jitter: Some(MS * 2),
+        ..delay(MS * 20)
+    };
+    let (arrived, _) = run(1, &[jitter], 1000);
     assert!(arrived.len() == 1000 && arrived.is_sorted());
     let delays = || {
         arrived
@@ -121,14 +125,11 @@ fn jitter_stays_in_its_range_and_keeps_the_order() {
 
 #[test]
 fn reordered_frames_are_overtaken() {
-    let (arrived, _) = run(
-        1,
-        &[Effect {
-            reorder: Some(0.1),
-            ..Effect::default()
-        }],
-        1000,
-    );
+    let reorder = Effect {
+        reorder: Some(0.1),
+        ..Effect::default()
+    };
+    let (arrived, _) = run(1, &[reorder], 1000);
     let overtaken = arrived
         .windows(2)
         .filter(|pair| pair[0].0 > pair[1].0)
@@ -141,14 +142,11 @@ fn reordered_frames_are_overtaken() {
 
 #[test]
 fn a_rate_spaces_frames_and_drops_the_excess() {
-    let (arrived, counts) = run(
-        0,
-        &[Effect {
-            rate: Some(500_000),
-            ..Effect::default()
-        }],
-        2000,
-    );
+    let rate = Effect {
+        rate: Some(500_000),
+        ..Effect::default()
+    };
+    let (arrived, counts) = run(0, &[rate], 2000);
     assert!(
         arrived
             .windows(2)
@@ -167,7 +165,7 @@ fn a_rate_spaces_frames_and_drops_the_excess() {
 #[test]
 fn a_flood_behind_a_delay_is_bounded_and_counted_apart() {
     let (arrived, counts) = run(0, &[delay(MS * 100_000)], 40_000);
-    assert!(arrived.len() * SIZE < HELD_BYTES);
+    assert!(arrived.len() * PACKET_BYTES < MAX_DELAYED_BYTES);
     assert_eq!(
         (counts.dropped, counts.overload as usize),
         (0, 40_000 - arrived.len())

@@ -1,5 +1,8 @@
 //! Kernel support for test networks. Creates network namespaces, connects them with veth pairs
 //! (called *cables* here), and moves sockets into the namespaces.
+//!
+//! Begin with `fabric` for the code that runs in the switch, and with `redirect` for the code that
+//! runs in the origin.
 
 mod descriptors;
 mod destination;
@@ -12,8 +15,10 @@ mod move_socket;
 mod netlink;
 mod passing;
 mod redirect;
+mod references;
 mod refusal;
-mod search;
+mod socket_options;
+mod status;
 mod suspended;
 mod wrappers;
 

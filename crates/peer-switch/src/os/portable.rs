@@ -1,11 +1,14 @@
 //! Stands in for test networks, which need Linux.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::Ipv4Addr;
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 
-fn refused<T>() -> io::Result<T> {
+use crate::frame::{ConnectionEnd, FrameSize};
+use crate::protocol::SocketArguments;
+
+fn unsupported<T>() -> io::Result<T> {
     Err(io::Error::new(
         io::ErrorKind::Unsupported,
         "`network` needs Linux with the GNU C library",
@@ -15,35 +18,36 @@ fn refused<T>() -> io::Result<T> {
 pub(crate) fn redirect_process(
     _: fn() -> bool,
     _: fn(Ipv4Addr) -> Option<u32>,
-    _: fn(Ipv4Addr, [i32; 3]) -> io::Result<OwnedFd>,
+    _: fn(Ipv4Addr, SocketArguments) -> io::Result<OwnedFd>,
 ) -> io::Result<()> {
-    refused()
+    unsupported()
 }
 
 pub fn redirect_thread() -> io::Result<()> {
-    refused()
+    unsupported()
 }
 
 pub(crate) fn send_socket(_: &UnixStream, _: &OwnedFd) -> io::Result<()> {
-    refused()
+    unsupported()
 }
 
 pub(crate) fn receive_socket(_: &UnixStream) -> io::Result<Option<OwnedFd>> {
-    refused()
+    unsupported()
 }
 
+/// No value of this type exists, because `new` always fails.
 pub(crate) struct Fabric(std::convert::Infallible);
 
 impl Fabric {
     pub(crate) fn new(_: &str, _: [u8; 6]) -> io::Result<Self> {
-        refused()
+        unsupported()
     }
 
-    pub(crate) fn add(&mut self, _: Ipv4Addr, _: &str) -> io::Result<()> {
+    pub(crate) fn add_member(&mut self, _: Ipv4Addr, _: &str) -> io::Result<()> {
         match self.0 {}
     }
 
-    pub(crate) fn namespaces(&self, _: u8) -> Vec<String> {
+    pub(crate) fn namespace_paths(&self, _: u8) -> Vec<String> {
         match self.0 {}
     }
 
@@ -55,23 +59,23 @@ impl Fabric {
         match self.0 {}
     }
 
-    pub(crate) fn senders(&self) -> io::Result<Vec<u8>> {
+    pub(crate) fn members_with_frames(&self) -> io::Result<Vec<u8>> {
         match self.0 {}
     }
 
-    pub(crate) fn take_overflow(&self, _: u8) -> u64 {
+    pub(crate) fn take_overflow_count(&self, _: u8) -> u64 {
         match self.0 {}
     }
 
-    pub(crate) fn set_small_frames(&self, _: u8, _: bool) -> io::Result<()> {
+    pub(crate) fn set_frame_size(&self, _: u8, _: FrameSize) -> io::Result<()> {
         match self.0 {}
     }
 
-    pub(crate) fn socket(&self, _: u8, _: [i32; 3], _: u32) -> io::Result<OwnedFd> {
+    pub(crate) fn create_socket(&self, _: u8, _: SocketArguments, _: u32) -> io::Result<OwnedFd> {
         match self.0 {}
     }
 
-    pub(crate) fn connections(&self, _: u8) -> io::Result<Vec<(SocketAddrV4, SocketAddrV4)>> {
+    pub(crate) fn tcp_connections(&self, _: u8) -> io::Result<Vec<ConnectionEnd>> {
         match self.0 {}
     }
 }

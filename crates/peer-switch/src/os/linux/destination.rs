@@ -1,16 +1,83 @@
 //! Finds the IPv4 address among the arguments of a system call, whose pointers may be invalid.
 //!
+//! ```text
+//! connect(fd, address, length)                        and likewise bind
+//! sendto(fd, data, size, flags, address, length)
+//! sendmsg(fd, header, flags)                          the header has the address and its length
+//! sendmmsg(fd, headers, count, flags)                 each header has an address
+//! ```
+//!
 //! The kernel validates each pointer before a wrapper reads it, so an invalid pointer still results
 //! in `EFAULT`.
 //!
 //! Nothing here allocates or takes a lock, because the system call may come from a signal handler.
 
 use std::ffi::c_long;
+use std::io;
 use std::mem::offset_of;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 /// The maximum size of a socket address that the kernel accepts, in bytes.
-const LONGEST_ADDRESS: usize = size_of::<libc::sockaddr_storage>();
+const MAX_ADDRESS_BYTES: usize = size_of::<libc::sockaddr_storage>();
+
+/// The size in bytes of the kernel's signal set, which is how much `rt_sigprocmask` reads.
+const SIGNAL_SET_BYTES: u64 = 8;
+
+/// Where a socket address is in the memory of the calling thread.
+#[derive(Clone, Copy)]
+struct AddressLocation {
+    pointer: u64,
+    length: u32,
+}
+
+impl AddressLocation {
+    /// Returns `None` for the system calls that pass their addresses in message headers.
+    fn in_arguments(call: c_long, args: [u64; 6]) -> Option<Self> {
+        let pointer_index = match call {
+            libc::SYS_connect | libc::SYS_bind => 1,
+            libc::SYS_sendto => 4,
+            _ => return None,
+        };
+        Some(Self {
+            pointer: args[pointer_index],
+            length: args[pointer_index + 1] as u32,
+        })
+    }
+
+    /// Reads the `msghdr` at `header_pointer`. Returns `None` if the kernel will reject it.
+    fn in_header(header_pointer: u64, read: impl Fn(u64, &mut [u8]) -> bool) -> Option<Self> {
+        let mut header = [0; size_of::<libc::msghdr>()];
+        let is_valid = read(header_pointer, &mut header);
+        if !is_valid {
+            return None;
+        }
+
+        let pointer_bytes = header[offset_of!(libc::msghdr, msg_name)..].first_chunk()?;
+        let length_bytes = header[offset_of!(libc::msghdr, msg_namelen)..].first_chunk()?;
+        let length = u32::try_from(i32::from_ne_bytes(*length_bytes)).ok()?;
+        Some(Self {
+            pointer: u64::from_ne_bytes(*pointer_bytes),
+            // The kernel truncates an oversized address in a `msghdr`, although it rejects one
+            // elsewhere. Do the same.
+            length: length.min(MAX_ADDRESS_BYTES as u32),
+        })
+    }
+
+    /// Returns `None` if there is no IPv4 address here, or if the kernel will reject it.
+    fn read_ip(self, read: impl Fn(u64, &mut [u8]) -> bool) -> Option<Ipv4Addr> {
+        if self.pointer == 0 || self.length == 0 {
+            return None;
+        }
+
+        let mut buffer = [0; MAX_ADDRESS_BYTES];
+        let address = buffer.get_mut(..self.length as usize)?;
+        let is_valid = read(self.pointer, address);
+        if !is_valid {
+            return None;
+        }
+        parse_ip(address)
+    }
+}
 
 /// Returns the first result of `select` for the IPv4 addresses that a system call refers to. Skips
 /// an address that the kernel will reject, so that the calling thread gets the kernel's error.
@@ -22,103 +89,104 @@ pub(super) fn find<T>(
     read: impl Fn(u64, &mut [u8]) -> bool,
     select: impl Fn(Ipv4Addr) -> Option<T>,
 ) -> Option<T> {
-    let examine = |(at, length): (u64, u32)| {
-        let mut buffer = [0; LONGEST_ADDRESS];
-        let address = buffer
-            .get_mut(..length as usize)
-            .filter(|address| at != 0 && !address.is_empty())?;
-        read(at, address).then(|| select(ip_of(address)?))?
+    if let Some(location) = AddressLocation::in_arguments(call, args) {
+        return location.read_ip(&read).and_then(select);
+    }
+
+    let header_count = if call == libc::SYS_sendmmsg {
+        // The kernel sends no more messages than this in one call.
+        (args[2] as u32).min(libc::UIO_MAXIOV as u32)
+    } else {
+        1
     };
-    let messages = match call {
-        libc::SYS_connect | libc::SYS_bind => return examine((args[1], args[2] as u32)),
-        libc::SYS_sendto => return examine((args[4], args[5] as u32)),
-        libc::SYS_sendmmsg => (args[2] as u32).min(libc::UIO_MAXIOV as u32),
-        _ => 1,
-    };
-    let headers = (args[1]..u64::MAX)
+    let header_pointers = (args[1]..u64::MAX)
         .step_by(size_of::<libc::mmsghdr>())
-        .take(messages as usize);
-    headers
-        .map_while(|at| name_in_header(at, &read))
-        .find_map(examine)
+        .take(header_count as usize);
+
+    for header_pointer in header_pointers {
+        // The kernel stops at the first invalid header, too.
+        let location = AddressLocation::in_header(header_pointer, &read)?;
+        if let Some(selected) = location.read_ip(&read).and_then(&select) {
+            return Some(selected);
+        }
+    }
+    None
 }
 
 /// Whether a system call may send packets to an IP address, judged without reading memory. The
 /// length of an address is then the only sign of its family.
 pub(super) fn may_send_to_ip(call: c_long, args: [u64; 6]) -> bool {
-    let length = match call {
-        libc::SYS_bind => return false,
-        libc::SYS_connect => args[2] as u32,
-        libc::SYS_sendto => args[5] as u32,
-        _ => return true,
+    if call == libc::SYS_bind {
+        return false;
+    }
+    let Some(location) = AddressLocation::in_arguments(call, args) else {
+        // Even the length is in memory.
+        return true;
     };
-    [
+
+    let lengths_of_ip_addresses = [
         size_of::<libc::sockaddr_in>(),
         size_of::<libc::sockaddr_in6>(),
-        LONGEST_ADDRESS,
-    ]
-    .contains(&(length as usize))
+        MAX_ADDRESS_BYTES,
+    ];
+    lengths_of_ip_addresses.contains(&(location.length as usize))
 }
 
-/// Returns the location and the length of the address in a `msghdr`.
-fn name_in_header(at: u64, read: impl Fn(u64, &mut [u8]) -> bool) -> Option<(u64, u32)> {
-    let mut header = [0; size_of::<libc::msghdr>()];
-    read(at, &mut header).then_some(())?;
-    let length =
-        i32::from_ne_bytes(*header[offset_of!(libc::msghdr, msg_namelen)..].first_chunk()?);
-    // The kernel truncates an oversized address in a `msghdr`, although it rejects one elsewhere.
-    // Do the same.
-    Some((
-        u64::from_ne_bytes(*header.first_chunk()?),
-        u32::try_from(length).ok()?.min(LONGEST_ADDRESS as u32),
-    ))
-}
-
-/// Reads a `sockaddr`.
-fn ip_of(address: &[u8]) -> Option<Ipv4Addr> {
-    let (v4, v6) = (
-        offset_of!(libc::sockaddr_in, sin_addr),
-        offset_of!(libc::sockaddr_in6, sin6_addr),
-    );
-    match u16::from_ne_bytes(*address.first_chunk()?).into() {
+/// Returns the IPv4 address in a `sockaddr`. An IPv6 address counts if it is IPv4-mapped.
+fn parse_ip(address: &[u8]) -> Option<Ipv4Addr> {
+    let family = u16::from_ne_bytes(*address.first_chunk()?);
+    match family.into() {
         libc::AF_INET if address.len() >= size_of::<libc::sockaddr_in>() => {
-            Some(Ipv4Addr::from(*address[v4..].first_chunk::<4>()?))
+            let ip_bytes = &address[offset_of!(libc::sockaddr_in, sin_addr)..];
+            Some(Ipv4Addr::from(*ip_bytes.first_chunk::<4>()?))
         }
-        libc::AF_INET6 => Ipv6Addr::from(*address.get(v6..)?.first_chunk::<16>()?).to_ipv4_mapped(),
+        libc::AF_INET6 => {
+            let ip_bytes = address.get(offset_of!(libc::sockaddr_in6, sin6_addr)..)?;
+            Ipv6Addr::from(*ip_bytes.first_chunk::<16>()?).to_ipv4_mapped()
+        }
         _ => None,
     }
 }
 
 /// Reads up to one page of this process's memory, even in a sandbox that forbids
-/// `process_vm_readv`. Changes `errno`.
+/// `process_vm_readv`. Returns whether the memory was readable. Changes `errno`.
 ///
 /// # Safety
 /// No other thread may unmap or write the memory meanwhile.
-pub(super) unsafe fn read_own(at: u64, bytes: &mut [u8]) -> bool {
-    /// The size in bytes of the kernel's signal set, which is how much `rt_sigprocmask` reads.
-    const WORD: u64 = 8;
-    let is_readable = |at: u64| {
-        // SAFETY: the kernel reads the signal set at this address, and then rejects the invalid
-        // operation `-1`. So the call only tests readability and changes nothing.
-        let result = unsafe {
-            libc::syscall(
-                libc::SYS_rt_sigprocmask,
-                -1_i64,
-                at - at % WORD,
-                0_usize,
-                WORD,
-            )
-        };
-        at >= WORD
-            && result < 0
-            && std::io::Error::last_os_error().raw_os_error() == Some(libc::EINVAL)
-    };
-    let last = at.checked_add(bytes.len().saturating_sub(1) as u64);
-    if !is_readable(at) || !last.is_some_and(is_readable) {
+pub(super) unsafe fn read_own_memory(pointer: u64, bytes: &mut [u8]) -> bool {
+    let last_byte = pointer.checked_add(bytes.len().saturating_sub(1) as u64);
+    if !is_readable(pointer) || !last_byte.is_some_and(is_readable) {
         return false;
     }
+
+    let source = pointer as *const u8;
     // SAFETY: the range spans at most the pages of its first and its last byte, and the kernel has
     // just read from both pages.
-    unsafe { bytes.as_mut_ptr().copy_from(at as *const u8, bytes.len()) };
+    unsafe { bytes.as_mut_ptr().copy_from(source, bytes.len()) };
     true
+}
+
+/// Asks the kernel whether the page of `pointer` is readable. Changes `errno`.
+///
+/// `rt_sigprocmask` first reads a signal set, and then checks its operation. With an invalid
+/// operation, it therefore fails with `EFAULT` if the set is not readable, and else with `EINVAL`.
+fn is_readable(pointer: u64) -> bool {
+    // An aligned signal set does not reach into the next page.
+    let signal_set = pointer - pointer % SIGNAL_SET_BYTES;
+    let invalid_operation = -1_i64;
+    let no_old_set = 0_usize;
+
+    // SAFETY: the kernel rejects the operation, so the call changes nothing.
+    let status = unsafe {
+        libc::syscall(
+            libc::SYS_rt_sigprocmask,
+            invalid_operation,
+            signal_set,
+            no_old_set,
+            SIGNAL_SET_BYTES,
+        )
+    };
+
+    // The kernel does not read a null pointer, but takes it to mean "no set".
+    signal_set != 0 && status < 0 && io::Error::last_os_error().raw_os_error() == Some(libc::EINVAL)
 }

@@ -1,6 +1,13 @@
 //! The namespaces of a test network, one for each network member. A veth pair, called a *cable*,
 //! connects each namespace to this process, which acts as the network's switch.
 //!
+//! ```text
+//! member 1                       the switch's namespace              member 2
+//! eth0, 198.19.N.1 ─ cable ─ interface 101   interface 102 ─ cable ─ eth0, 198.19.N.2
+//!                            packet socket   packet socket
+//!                                   └── forwarder ──┘
+//! ```
+//!
 //! The switch creates a user namespace, and the other namespaces inside it. It forwards every frame
 //! itself, so a network needs neither `tc`, `nft` nor netem. Only the switch and the peers keep the
 //! namespaces alive, so nothing has to be removed after they exit.
@@ -21,22 +28,32 @@ use peer_base::os::procfs::{ProcDir, TcpRow, TcpState, set_sysctl};
 use rustix::event::{Timespec, epoll};
 use socket2::{Domain, Socket, Type};
 
-use super::mounts;
-use super::move_socket::{option, set_option};
-use super::netlink::Netlink;
-use super::refusal::{of_id_map, of_namespaces};
+use super::netlink::{Netlink, VethPair};
+use super::socket_options::{get_option, set_option};
+use super::status::check_status;
+use super::{mounts, refusal};
+use crate::frame::{ConnectionEnd, FrameSize};
+use crate::protocol::SocketArguments;
 
-const LOOPBACK: u32 = 1;
+const LOOPBACK_INDEX: u32 = 1;
+
 /// The interface index of `eth0`. It is above the indices of the tunnel devices that some kernels
-/// create in every namespace.
-const ETH0: u32 = 100;
+/// create in every namespace. The switch's end of a cable has this index plus the member number.
+const ETH0_INDEX: u32 = 100;
+
 /// If the test runs as root, root's user and group id are mapped to this id inside the user
 /// namespace. Peers must not run as root, because some servers refuse to run as root, and because
 /// root could undo injected faults.
-const NOBODY: u32 = 65_534;
+const NOBODY_ID: u32 = 65_534;
+
 /// How many bytes a cable buffers while the switch is behind with reading. `net.core.rmem_max` may
 /// impose a lower limit.
-const BACKLOG: usize = 4 << 20;
+const CABLE_BUFFER_BYTES: usize = 4 << 20;
+
+/// A member number is one byte, so a network has no more cables than this.
+const MAX_CABLES: usize = 256;
+
+// Options of packet sockets, from `linux/if_packet.h`.
 const PACKET_VNET_HDR: c_int = 15;
 const PACKET_QDISC_BYPASS: c_int = 20;
 
@@ -44,81 +61,105 @@ const PACKET_QDISC_BYPASS: c_int = 20;
 /// have exited.
 pub(crate) struct Fabric {
     /// The network namespace that holds the switch's end of every cable.
-    hub: File,
+    switch_network: File,
     /// The mount namespace of which each member gets a copy.
-    mounts: File,
-    /// An epoll instance that watches every cable.
-    cables: OwnedFd,
+    template_mounts: File,
+    /// An epoll instance that watches every cable. The data of an event is the member number.
+    cable_epoll: OwnedFd,
+    /// Configures `switch_network`.
     netlink: Netlink,
     mac: [u8; 6],
-    /// The members, keyed by the last byte of their IP address.
+    /// The members, keyed by member number.
     members: BTreeMap<u8, MemberNamespaces>,
 }
 
 struct MemberNamespaces {
     network: File,
-    name: File,
+    /// The UTS namespace, which has the member's host name.
+    uts: File,
     mounts: File,
+    /// Configures `network`.
     netlink: Netlink,
+    /// The packet socket on the switch's end of the cable.
     cable: Socket,
 }
 
 impl Fabric {
     /// Moves this process, which must be single-threaded, into new namespaces. Inside them,
-    /// `/etc/hosts` begins with `names`, and every member has the MAC address `mac`.
-    pub(crate) fn new(names: &str, mac: [u8; 6]) -> io::Result<Self> {
+    /// `/etc/hosts` begins with `hosts_entries`, and every member has the MAC address `mac`.
+    pub(crate) fn new(hosts_entries: &str, mac: [u8; 6]) -> io::Result<Self> {
+        // Each member takes five descriptors.
         open_files::raise_to(open_files::KEEPER_LIMIT);
-        become_owner()?;
-        let mounts = new_mounts().map_err(of_namespaces("create a mount namespace"))?;
-        mounts::add_names(names).map_err(of_namespaces("mount /etc/hosts for the nodes"))?;
-        let cables = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-        let (hub, netlink) = new_network().map_err(of_namespaces("create a network namespace"))?;
+        enter_new_user_namespace()?;
+
+        let template_mounts = enter_new_mount_namespace()
+            .map_err(|error| refusal::explain_setup_error("create a mount namespace", error))?;
+        mounts::add_host_names(hosts_entries).map_err(|error| {
+            refusal::explain_setup_error("mount /etc/hosts for the nodes", error)
+        })?;
+
+        let cable_epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
+        let (switch_network, netlink) = enter_new_network_namespace()
+            .map_err(|error| refusal::explain_setup_error("create a network namespace", error))?;
+
         Ok(Self {
-            hub,
-            mounts,
-            cables,
+            switch_network,
+            template_mounts,
+            cable_epoll,
             netlink,
             mac,
             members: BTreeMap::new(),
         })
     }
 
-    pub(crate) fn add(&mut self, ip: Ipv4Addr, name: &str) -> io::Result<()> {
-        let member = self
-            .build(ip, name)
-            .map_err(of_namespaces("connect a network namespace"))?;
-        let number = ip.octets()[3];
+    pub(crate) fn add_member(&mut self, ip: Ipv4Addr, host_name: &str) -> io::Result<()> {
+        let namespaces = self
+            .create_namespaces(ip, host_name)
+            .map_err(|error| refusal::explain_setup_error("connect a network namespace", error))?;
+
+        let member = member_number(ip);
         epoll::add(
-            &self.cables,
-            &member.cable,
-            epoll::EventData::new_u64(number.into()),
+            &self.cable_epoll,
+            &namespaces.cable,
+            epoll::EventData::new_u64(member.into()),
             epoll::EventFlags::IN,
         )?;
-        self.members.insert(number, member);
+        self.members.insert(member, namespaces);
         Ok(())
     }
 
-    fn build(&self, ip: Ipv4Addr, name: &str) -> io::Result<MemberNamespaces> {
-        enter(&self.hub)?;
+    /// Creates the namespaces and the cable of a member. This process stays in those namespaces, so
+    /// each method that depends on a namespace first enters it.
+    fn create_namespaces(&self, ip: Ipv4Addr, host_name: &str) -> io::Result<MemberNamespaces> {
+        enter_namespace(&self.switch_network)?;
         // Create the packet socket without a protocol. If it had one, the later `bind` would be
         // slow, because the kernel would wait for an RCU grace period.
         let cable = Socket::new(Domain::PACKET, Type::RAW.nonblocking(), None)?;
-        let (network, netlink) = new_network()?;
+
+        let (network, netlink) = enter_new_network_namespace()?;
         unshare(libc::CLONE_NEWUTS)?;
-        rustix::system::sethostname(name.as_bytes())?;
-        let near = ETH0 + u32::from(ip.octets()[3]);
-        self.netlink.add_cable(near, ETH0, self.mac, &network)?;
-        netlink.set_up(LOOPBACK)?;
-        netlink.set_up(ETH0)?;
-        netlink.add_address(ETH0, ip)?;
-        netlink.add_multicast_route(ETH0)?;
-        plug(&cable, near)?;
-        enter(&self.mounts)?;
-        let mounts = new_mounts()?;
+        rustix::system::sethostname(host_name.as_bytes())?;
+
+        let switch_index = ETH0_INDEX + u32::from(member_number(ip));
+        self.netlink.add_veth_pair(&VethPair {
+            near_index: switch_index,
+            far_index: ETH0_INDEX,
+            far_mac: self.mac,
+            far_namespace: network.as_fd(),
+        })?;
+        netlink.bring_up(LOOPBACK_INDEX)?;
+        netlink.bring_up(ETH0_INDEX)?;
+        netlink.add_address(ETH0_INDEX, ip)?;
+        netlink.add_multicast_route(ETH0_INDEX)?;
+        bind_cable(&cable, switch_index)?;
+
+        enter_namespace(&self.template_mounts)?;
+        let mounts = enter_new_mount_namespace()?;
         mounts::show_interfaces()?;
+
         Ok(MemberNamespaces {
             network,
-            name: ProcDir::Own.open("ns/uts")?,
+            uts: ProcDir::Own.open("ns/uts")?,
             mounts,
             netlink,
             cable,
@@ -127,23 +168,18 @@ impl Fabric {
 
     /// Returns the paths of the namespaces that a process must enter to join a member, in the order
     /// of entering.
-    pub(crate) fn namespaces(&self, member: u8) -> Vec<String> {
-        let MemberNamespaces {
-            mounts,
-            network,
-            name,
-            ..
-        } = &self.members[&member];
-        let [mounts, network, name] =
-            [mounts, network, name].map(|file| format!("fd/{}", file.as_raw_fd()));
-        ["ns/user", &mounts, &network, &name]
-            .map(|path| {
-                ProcDir::Id(std::process::id())
-                    .path(path)
-                    .display()
-                    .to_string()
-            })
-            .into()
+    pub(crate) fn namespace_paths(&self, member: u8) -> Vec<String> {
+        let namespaces = &self.members[&member];
+        let proc_path = |name: &str| {
+            let path = ProcDir::Id(std::process::id()).path(name);
+            path.display().to_string()
+        };
+
+        let mut paths = vec![proc_path("ns/user")];
+        for namespace in [&namespaces.mounts, &namespaces.network, &namespaces.uts] {
+            paths.push(proc_path(&format!("fd/{}", namespace.as_raw_fd())));
+        }
+        paths
     }
 
     /// Returns the non-blocking socket that carries the IPv4 frames of a member. Each frame is
@@ -154,99 +190,130 @@ impl Fabric {
 
     /// Returns a descriptor that is readable while any cable has a frame.
     pub(crate) fn any_cable(&self) -> BorrowedFd<'_> {
-        self.cables.as_fd()
+        self.cable_epoll.as_fd()
     }
 
     /// Returns the members whose cables have a frame. Does not wait.
-    pub(crate) fn senders(&self) -> io::Result<Vec<u8>> {
-        let mut events = [MaybeUninit::uninit(); 256];
-        let (ready, _) = epoll::wait(&self.cables, &mut events, Some(&Timespec::default()))?;
+    pub(crate) fn members_with_frames(&self) -> io::Result<Vec<u8>> {
+        let mut events = [MaybeUninit::uninit(); MAX_CABLES];
+        let zero_timeout = Timespec::default();
+        let (ready, _) = epoll::wait(&self.cable_epoll, &mut events, Some(&zero_timeout))?;
         Ok(ready.iter().map(|event| event.data.u64() as u8).collect())
     }
 
-    /// How many frames of a member the kernel has dropped since the last call, because its cable
-    /// was full.
-    pub(crate) fn take_overflow(&self, member: u8) -> u64 {
-        match option(
-            &self.members[&member].cable,
-            libc::SOL_PACKET,
-            libc::PACKET_STATISTICS,
-        )
-        .as_deref()
-        {
-            Some(&[.., a, b, c, d]) => u32::from_ne_bytes([a, b, c, d]).into(),
-            _ => 0,
+    /// Returns how many frames of a member the kernel has dropped since the last call, because its
+    /// cable was full.
+    pub(crate) fn take_overflow_count(&self, member: u8) -> u64 {
+        let cable = &self.members[&member].cable;
+        let statistics =
+            get_option(cable, libc::SOL_PACKET, libc::PACKET_STATISTICS).unwrap_or_default();
+
+        // The option is a `tpacket_stats`, whose last field is `tp_drops`.
+        match statistics.last_chunk() {
+            Some(drops) => u32::from_ne_bytes(*drops).into(),
+            None => 0,
         }
     }
 
-    /// Sets whether a member sends frames of at most 1,500 bytes, instead of up to 64 KiB.
-    pub(crate) fn set_small_frames(&self, member: u8, is_small: bool) -> io::Result<()> {
-        self.members[&member]
-            .netlink
-            .set_segments(ETH0, if is_small { 1 } else { u16::MAX.into() })
+    pub(crate) fn set_frame_size(&self, member: u8, size: FrameSize) -> io::Result<()> {
+        let max_segments = match size {
+            FrameSize::Small => 1,
+            FrameSize::Batched => u16::MAX.into(),
+        };
+        let netlink = &self.members[&member].netlink;
+        netlink.set_max_segments(ETH0_INDEX, max_segments)
     }
 
-    /// Creates a socket in a member's namespace, from the arguments of `socket(2)`. `mark`
-    /// identifies the test network.
-    pub(crate) fn socket(
+    /// Creates a socket in a member's namespace. `mark` identifies the test network.
+    pub(crate) fn create_socket(
         &self,
         member: u8,
-        [domain, kind, protocol]: [i32; 3],
+        arguments: SocketArguments,
         mark: u32,
     ) -> io::Result<OwnedFd> {
-        enter(&self.members[&member].network)?;
-        let socket = Socket::new(domain.into(), kind.into(), Some(protocol.into()))?;
+        enter_namespace(&self.members[&member].network)?;
+        let socket = Socket::new(
+            arguments.domain.into(),
+            arguments.kind.into(),
+            Some(arguments.protocol.into()),
+        )?;
         socket.set_mark(mark)?;
         Ok(socket.into())
     }
 
-    /// The local and the remote address of each TCP connection of a member.
-    pub(crate) fn connections(&self, member: u8) -> io::Result<Vec<(SocketAddrV4, SocketAddrV4)>> {
-        enter(&self.members[&member].network)?;
-        let ipv4 = |address: SocketAddr| match address.ip().to_canonical() {
-            IpAddr::V4(ip) => Some(SocketAddrV4::new(ip, address.port())),
-            IpAddr::V6(_) => None,
-        };
-        let is_connected =
-            |row: &&TcpRow| !matches!(row.state, TcpState::Listening | TcpState::Unconnected);
+    /// Returns a member's end of each of its TCP connections over IPv4.
+    pub(crate) fn tcp_connections(&self, member: u8) -> io::Result<Vec<ConnectionEnd>> {
+        enter_namespace(&self.members[&member].network)?;
         let table = ProcDir::OwnThread.tcp_table();
-        Ok(table
-            .iter()
-            .filter(is_connected)
-            .filter_map(|row| ipv4(row.local).zip(ipv4(row.remote)))
-            .collect())
+        Ok(table.iter().filter_map(connection_end).collect())
     }
 }
 
-fn become_owner() -> io::Result<()> {
-    let map = |id: u32| format!("{} {id} 1", if id == 0 { NOBODY } else { id });
-    let (user, group) = (
-        map(rustix::process::geteuid().as_raw()),
-        map(rustix::process::getegid().as_raw()),
-    );
-    let refused = of_id_map();
-    unshare(libc::CLONE_NEWUSER).map_err(of_namespaces("create a user namespace"))?;
-    let files = [
-        ("setgroups", "deny"),
-        ("uid_map", &user),
-        ("gid_map", &group),
-    ];
-    files
-        .iter()
-        .try_for_each(|(name, text)| fs::write(ProcDir::Own.path(name), text))
-        .map_err(refused)
+fn member_number(ip: Ipv4Addr) -> u8 {
+    ip.octets()[3]
 }
 
-fn new_mounts() -> io::Result<File> {
+/// Returns `None` unless the socket has a connection over IPv4.
+fn connection_end(socket: &TcpRow) -> Option<ConnectionEnd> {
+    if matches!(socket.state, TcpState::Listening | TcpState::Unconnected) {
+        return None;
+    }
+    Some(ConnectionEnd {
+        local: to_ipv4(socket.local)?,
+        remote: to_ipv4(socket.remote)?,
+    })
+}
+
+/// Returns an IPv4 address, also for the IPv4-mapped address of an IPv6 socket.
+fn to_ipv4(address: SocketAddr) -> Option<SocketAddrV4> {
+    match address.ip().to_canonical() {
+        IpAddr::V4(ip) => Some(SocketAddrV4::new(ip, address.port())),
+        IpAddr::V6(_) => None,
+    }
+}
+
+/// Enters a new user namespace. This process has all capabilities in it, so it can create the other
+/// namespaces without being root.
+fn enter_new_user_namespace() -> io::Result<()> {
+    let uid_map = id_map(rustix::process::geteuid().as_raw());
+    let gid_map = id_map(rustix::process::getegid().as_raw());
+    let explain_map_error = refusal::id_map_error_explainer();
+
+    unshare(libc::CLONE_NEWUSER)
+        .map_err(|error| refusal::explain_setup_error("create a user namespace", error))?;
+
+    // Without privileges, a process must give up `setgroups` before it may write `gid_map`.
+    let files = [
+        ("setgroups", "deny"),
+        ("uid_map", &uid_map),
+        ("gid_map", &gid_map),
+    ];
+    for (name, text) in files {
+        fs::write(ProcDir::Own.path(name), text).map_err(&explain_map_error)?;
+    }
+    Ok(())
+}
+
+/// Returns the text of a `uid_map` or `gid_map` that maps only this id.
+fn id_map(outer_id: u32) -> String {
+    let inner_id = if outer_id == 0 { NOBODY_ID } else { outer_id };
+    format!("{inner_id} {outer_id} 1")
+}
+
+/// Enters a copy of the current mount namespace, and returns the copy.
+fn enter_new_mount_namespace() -> io::Result<File> {
     unshare(libc::CLONE_NEWNS)?;
     ProcDir::Own.open("ns/mnt")
 }
 
-fn new_network() -> io::Result<(File, Netlink)> {
+/// Enters a new network namespace. Returns the namespace, and a socket that configures it.
+fn enter_new_network_namespace() -> io::Result<(File, Netlink)> {
     unshare(libc::CLONE_NEWNET)?;
+
     // These writes fail in a container whose `/proc/sys` is read-only. It is harmless if IPv6 stays
     // enabled, because the cables ignore IPv6 frames.
     let _ = set_sysctl("net/ipv6/conf/default/disable_ipv6", "1");
+    // Peers are not root, but may listen on ports below 1024.
     let _ = set_sysctl("net/ipv4/ip_unprivileged_port_start", "0");
     // Turn off the rate limit for replies to invalid TCP segments. To reset a connection, the
     // switch injects one and needs the reply. The limit could suppress that reply right after a
@@ -254,28 +321,23 @@ fn new_network() -> io::Result<(File, Netlink)> {
     let _ = set_sysctl("net/ipv4/tcp_invalid_ratelimit", "0");
     // Reuse the ports of closed connections, which the kernel does by default only on loopback.
     let _ = set_sysctl("net/ipv4/tcp_tw_reuse", "1");
-    Ok((ProcDir::Own.open("ns/net")?, Netlink::open()?))
+
+    let namespace = ProcDir::Own.open("ns/net")?;
+    let netlink = Netlink::open()?;
+    Ok((namespace, netlink))
 }
 
 /// Binds a packet socket to the switch's end of a cable.
-fn plug(cable: &Socket, interface: u32) -> io::Result<()> {
+fn bind_cable(cable: &Socket, interface: u32) -> io::Result<()> {
+    let enabled = 1_i32.to_ne_bytes();
     // A veth device defers checksums and segmentation. The `virtio_net_hdr` tells the receiver
     // which of this work is still pending.
-    set_option(
-        cable,
-        libc::SOL_PACKET,
-        PACKET_VNET_HDR,
-        &1_i32.to_ne_bytes(),
-    )?;
+    set_option(cable, libc::SOL_PACKET, PACKET_VNET_HDR, &enabled)?;
     // Bypass the interface's queue, which drops frames until the kernel has detected the carrier.
-    set_option(
-        cable,
-        libc::SOL_PACKET,
-        PACKET_QDISC_BYPASS,
-        &1_i32.to_ne_bytes(),
-    )?;
-    cable.set_recv_buffer_size(BACKLOG)?;
-    cable.set_send_buffer_size(BACKLOG)?;
+    set_option(cable, libc::SOL_PACKET, PACKET_QDISC_BYPASS, &enabled)?;
+    cable.set_recv_buffer_size(CABLE_BUFFER_BYTES)?;
+    cable.set_send_buffer_size(CABLE_BUFFER_BYTES)?;
+
     let address = libc::sockaddr_ll {
         sll_family: libc::AF_PACKET as u16,
         sll_protocol: (libc::ETH_P_IP as u16).to_be(),
@@ -285,32 +347,19 @@ fn plug(cable: &Socket, interface: u32) -> io::Result<()> {
         sll_halen: 0,
         sll_addr: [0; 8],
     };
+    let length = size_of_val(&address) as u32;
     // SAFETY: the kernel reads an address of this size.
-    checked(unsafe {
-        libc::bind(
-            cable.as_raw_fd(),
-            (&raw const address).cast(),
-            size_of_val(&address) as u32,
-        )
-    })
+    let status = unsafe { libc::bind(cable.as_raw_fd(), (&raw const address).cast(), length) };
+    check_status(status)
 }
 
-fn enter(namespace: &File) -> io::Result<()> {
-    Ok(rustix::thread::move_into_link_name_space(
-        namespace.as_fd(),
-        None,
-    )?)
+fn enter_namespace(namespace: &File) -> io::Result<()> {
+    rustix::thread::move_into_link_name_space(namespace.as_fd(), None)?;
+    Ok(())
 }
 
-fn unshare(namespace: c_int) -> io::Result<()> {
+fn unshare(namespace_kind: c_int) -> io::Result<()> {
     // SAFETY: a new namespace changes no memory and no descriptor.
-    checked(unsafe { libc::unshare(namespace) })
-}
-
-fn checked(result: c_int) -> io::Result<()> {
-    if result == 0 {
-        Ok(())
-    } else {
-        Err(io::Error::last_os_error())
-    }
+    let status = unsafe { libc::unshare(namespace_kind) };
+    check_status(status)
 }

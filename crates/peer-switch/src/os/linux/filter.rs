@@ -1,9 +1,18 @@
 //! The seccomp filter that suspends the socket calls of a test's threads and child processes, and
 //! the thread that answers them.
 //!
-//! A signal cancels a suspended call until that thread has received it, and before Linux 5.19 until
-//! it has answered. The call then fails with `EINTR` unless the handler has `SA_RESTART`. So the
-//! wrappers, which move their sockets themselves, make their calls [`exempt`] from the filter.
+//! ```text
+//! a filtered thread              the thread "peer-sockets"
+//! connect(5, 198.19.3.1:80)
+//!   is suspended                 reads the address from the memory of the thread
+//!                                replaces 5 with a socket in the network 198.19.3.0/24
+//!   continues, with the new 5    lets the call continue
+//! ```
+//!
+//! A signal cancels a suspended call until the answering thread has received it, and before Linux
+//! 5.19 until that thread has answered. The call then fails with `EINTR` unless the handler has
+//! `SA_RESTART`. So the wrappers, which move their sockets themselves, exempt their calls from the
+//! filter with [`exempt_descriptor`].
 //!
 //! Child processes have no wrappers. Tracing them would protect their calls, but would lock out
 //! debuggers and sanitizers.
@@ -22,18 +31,22 @@ use peer_base::util::threads;
 use peer_seccomp::{Answer, Filter, Listener, Notification, Rule};
 use rustix::io::Errno;
 
-use super::memory::Memories;
+use super::memory::{MemoryReader, ReadOutcome};
 use super::redirect::{self, Route};
-use super::suspended::Moves;
+use super::suspended::SocketMover;
 use super::{destination, refusal};
 
-const RULES: [Rule; 6] = [
+/// The index of the argument of `sendto` that has the length of the address.
+const SENDTO_ADDRESS_LENGTH: usize = 5;
+
+const SUSPENDED_CALLS: [Rule; 6] = [
     Rule::always(libc::SYS_connect),
     Rule::always(libc::SYS_bind),
     Rule::always(libc::SYS_sendmsg),
     Rule::always(libc::SYS_sendmmsg),
     // Only if the address length is not 0. This skips `send`, which is `sendto` without an address.
-    Rule::any_bit(libc::SYS_sendto, 5, u32::MAX),
+    Rule::any_bit(libc::SYS_sendto, SENDTO_ADDRESS_LENGTH, u32::MAX),
+    // After this call, the memory of the process may no longer be opened.
     Rule::always(libc::SYS_prctl).when(0, libc::PR_SET_DUMPABLE as u32),
 ];
 
@@ -43,101 +56,133 @@ pub fn redirect_thread() -> io::Result<()> {
     if is_installed() {
         return Ok(());
     }
-    let (sender, installed) = mpsc::channel();
+
     // Start the thread that answers the intercepted system calls before installing the filter, so
     // that this new thread does not inherit the filter. The thread exits after the last filtered
     // thread has exited.
+    let (listener_sender, listener_receiver) = mpsc::channel();
     threads::spawn("peer-sockets", move || {
-        installed.into_iter().for_each(|listener| serve(&listener))
+        for listener in listener_receiver {
+            answer_calls(&listener);
+        }
     })?;
-    let filter = Filter::new(&RULES).except_tagged(tag());
-    sender
-        .send(
-            filter
-                .install()
-                .map_err(|error| refusal::of_filter(&error))?,
-        )
-        .map_err(io::Error::other)
+
+    let filter = Filter::new(&SUSPENDED_CALLS).except_tagged(filter_tag());
+    let listener = filter
+        .install()
+        .map_err(|error| refusal::explain_filter_error(&error))?;
+    listener_sender.send(listener).map_err(io::Error::other)
 }
 
 /// Returns a number that identifies the filters of this process. As a descriptor, it is negative
 /// and so invalid.
-fn tag() -> u32 {
-    (1 << 31) | redirect::owner().unwrap_or_default()
+fn filter_tag() -> u32 {
+    let sign_bit = 1 << 31;
+    sign_bit | redirect::owner_pid().unwrap_or_default()
 }
 
-/// Whether the calling thread has the filter. Only then does a `connect` on the descriptor [`tag`]
-/// succeed.
+/// Whether the calling thread has the filter. Only then does a `connect` on the descriptor
+/// [`filter_tag`] succeed, because the answering thread recognizes that call.
 pub(super) fn is_installed() -> bool {
-    // SAFETY: the descriptor is invalid, so the kernel reads nothing.
-    while unsafe { libc::syscall(libc::SYS_connect, tag() as usize, 0_usize, 0_usize) } != 0 {
+    loop {
+        let fd = filter_tag() as usize;
+        // SAFETY: the descriptor is invalid, so the kernel reads nothing.
+        let status = unsafe { libc::syscall(libc::SYS_connect, fd, 0_usize, 0_usize) };
+        if status == 0 {
+            return true;
+        }
         if io::Error::last_os_error().kind() != io::ErrorKind::Interrupted {
             return false;
         }
     }
-    true
 }
 
 /// Returns the argument to pass in place of `fd`, so that the filter does not suspend a system
-/// call. The kernel ignores the upper half. Returns `None` if the calling thread has no seccomp
-/// filter at all.
-pub(super) fn exempt(fd: RawFd) -> Option<usize> {
+/// call. Its upper half has the tag, which the filter sees and the system call ignores. Returns
+/// `None` if the calling thread has no seccomp filter at all.
+pub(super) fn exempt_descriptor(fd: RawFd) -> Option<usize> {
     // SAFETY: this operation has no arguments, and changes nothing.
-    let is_filtered = unsafe { libc::prctl(libc::PR_GET_SECCOMP) } > 0;
-    usize::try_from((u64::from(tag()) << 32) | u64::from(fd as u32))
-        .ok()
-        .filter(|_| is_filtered)
+    let seccomp_mode = unsafe { libc::prctl(libc::PR_GET_SECCOMP) };
+    if seccomp_mode <= 0 {
+        return None;
+    }
+
+    let tagged = (u64::from(filter_tag()) << 32) | u64::from(fd as u32);
+    usize::try_from(tagged).ok()
 }
 
-fn serve(listener: &Listener) {
+/// Answers the suspended calls of one filter, until no thread has that filter.
+fn answer_calls(listener: &Listener) {
     block_signals();
-    let (mut memories, mut moves) = (Memories::default(), Moves::default());
+    let mut memory = MemoryReader::default();
+    let mut mover = SocketMover::default();
+
     while let Ok(Some(call)) = listener.next() {
         let answer = match call.call {
-            Some(libc::SYS_connect) if call.args[0] as u32 == tag() => Answer::Value(0),
+            // This call comes from `is_installed`.
+            Some(libc::SYS_connect) if call.args[0] as u32 == filter_tag() => Answer::Value(0),
             Some(libc::SYS_prctl) => {
-                memories.keep(call.tid);
+                memory.keep_open(call.tid);
                 Answer::Continue
             }
-            _ => route_of(&call, &memories)
-                .and_then(|route| route.map_or(Ok(()), |route| moves.take(&route, listener, &call)))
-                .map_or_else(
-                    |error| Answer::Error(redirect::errno(&error)),
-                    |()| Answer::Continue,
-                ),
+            _ => match redirect_call(&call, listener, &memory, &mut mover) {
+                Ok(()) => Answer::Continue,
+                Err(error) => Answer::Error(redirect::errno_of_failed_move(&error)),
+            },
         };
         listener.answer(&call, answer);
     }
 }
 
-/// Returns the test network that a call addresses, if any. Fails if that is unknown, because the
-/// call might then send packets for a node through the machine's own network.
-fn route_of(call: &Notification, memories: &Memories) -> io::Result<Option<Route>> {
-    let Some(number) = call.call else {
-        return Ok(None);
-    };
-    let is_denied = Cell::new(false);
-    let read = |at, bytes: &mut [u8]| {
-        memories.read(call.tid, at, bytes).unwrap_or_else(|| {
-            is_denied.set(true);
-            false
-        })
-    };
-    let route = destination::find(number, call.args, read, Route::to);
-    if is_denied.get() && redirect::has_network() && destination::may_send_to_ip(number, call.args)
-    {
-        Err(Errno::PERM.into())
-    } else {
-        Ok(route)
+/// Moves the socket of a suspended call, if the call addresses a test network.
+fn redirect_call(
+    call: &Notification,
+    listener: &Listener,
+    memory: &MemoryReader,
+    mover: &mut SocketMover,
+) -> io::Result<()> {
+    match find_route(call, memory)? {
+        Some(route) => mover.move_socket(&route, listener, call),
+        None => Ok(()),
     }
 }
 
-/// Blocks all signals on this thread, as `epoll::transfer_in` requires.
+/// Returns the test network that a call addresses, if any. Fails if that is unknown, because the
+/// call might then send packets for a node through the machine's own network.
+fn find_route(call: &Notification, memory: &MemoryReader) -> io::Result<Option<Route>> {
+    let Some(number) = call.call else {
+        return Ok(None);
+    };
+
+    let was_denied = Cell::new(false);
+    let read = |pointer, bytes: &mut [u8]| {
+        let outcome = memory.read(call.tid, pointer, bytes);
+        if outcome == ReadOutcome::Inaccessible {
+            was_denied.set(true);
+        }
+        outcome == ReadOutcome::Filled
+    };
+    let route = destination::find(number, call.args, read, Route::to);
+
+    if was_denied.get()
+        && redirect::has_had_network()
+        && destination::may_send_to_ip(number, call.args)
+    {
+        return Err(Errno::PERM.into());
+    }
+    Ok(route)
+}
+
+/// Blocks all signals on this thread, as `epoll::transfer_in_process` requires.
 fn block_signals() {
     // SAFETY: the signal set is a valid local.
     unsafe {
-        let mut all = std::mem::zeroed();
-        libc::sigfillset(&raw mut all);
-        libc::pthread_sigmask(libc::SIG_SETMASK, &raw const all, std::ptr::null_mut());
+        let mut all_signals = std::mem::zeroed();
+        libc::sigfillset(&raw mut all_signals);
+        libc::pthread_sigmask(
+            libc::SIG_SETMASK,
+            &raw const all_signals,
+            std::ptr::null_mut(),
+        );
     }
 }

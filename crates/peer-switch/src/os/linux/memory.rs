@@ -8,61 +8,94 @@ use std::os::unix::fs::FileExt;
 
 use peer_base::os::procfs::ProcDir;
 
-use super::descriptors::Table;
+use super::descriptors::DescriptorTable;
 
-/// Holds the memory files of the processes that are no longer dumpable, keyed by pid.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ReadOutcome {
+    /// The whole buffer was filled.
+    Filled,
+    /// The thread could not read all of these bytes either.
+    InvalidAddress,
+    /// The kernel denies the access, or the memory no longer exists.
+    Inaccessible,
+}
+
 #[derive(Default)]
-pub(super) struct Memories(BTreeMap<u32, File>);
+pub(super) struct MemoryReader {
+    /// The memory files of the processes that are no longer dumpable, keyed by pid.
+    kept_files: BTreeMap<u32, File>,
+}
 
-impl Memories {
+impl MemoryReader {
     /// Opens the memory of a process that is about to clear `PR_SET_DUMPABLE`, as `ssh-agent` does.
-    /// Its addresses then stay readable, so that it can still use those outside the test networks.
-    pub(super) fn keep(&mut self, tid: u32) {
-        self.0
-            .retain(|_, memory| read_file(memory, 0, &mut [0]).is_some());
-        if let (Ok(table), Ok(memory)) = (Table::of(tid), ProcDir::Id(tid).open_memory()) {
-            self.0.insert(table.pid, memory);
+    /// The socket addresses of its calls then stay readable, so it can still use those that are
+    /// outside the test networks.
+    pub(super) fn keep_open(&mut self, tid: u32) {
+        // Close the files of the processes that have exited, or executed another program.
+        self.kept_files
+            .retain(|_, memory| read_file(memory, 0, &mut [0]) != ReadOutcome::Inaccessible);
+
+        let table = DescriptorTable::of_thread(tid);
+        let memory = ProcDir::Id(tid).open_memory();
+        if let (Ok(table), Ok(memory)) = (table, memory) {
+            self.kept_files.insert(table.pid, memory);
         }
     }
 
-    /// Fills `bytes`, and returns whether the address is valid. Returns `None` if the kernel denies
-    /// the access.
-    pub(super) fn read(&self, tid: u32, at: u64, bytes: &mut [u8]) -> Option<bool> {
-        let here = libc::iovec {
+    /// Fills `bytes` from the memory of the thread `tid`.
+    pub(super) fn read(&self, tid: u32, pointer: u64, bytes: &mut [u8]) -> ReadOutcome {
+        let local = libc::iovec {
             iov_base: bytes.as_mut_ptr().cast(),
             iov_len: bytes.len(),
         };
-        let there = libc::iovec {
-            iov_base: at as *mut c_void,
+        let remote = libc::iovec {
+            iov_base: pointer as *mut c_void,
             iov_len: bytes.len(),
         };
         // SAFETY: the kernel writes at most `bytes.len()` bytes into `bytes`, and validates the
         // remote address.
-        let read = unsafe {
+        let length = unsafe {
             libc::process_vm_readv(
                 tid as libc::pid_t,
-                &raw const here,
+                &raw const local,
                 1,
-                &raw const there,
+                &raw const remote,
                 1,
                 0,
             )
         };
-        if read >= 0 || io::Error::last_os_error().raw_os_error() == Some(libc::EFAULT) {
-            return Some(usize::try_from(read) == Ok(bytes.len()));
+
+        if usize::try_from(length) == Ok(bytes.len()) {
+            return ReadOutcome::Filled;
         }
-        match ProcDir::Id(tid).open_memory() {
-            // A sandbox forbids only the system call.
-            Ok(memory) => read_file(&memory, at, bytes),
-            Err(_) => read_file(self.0.get(&Table::of(tid).ok()?.pid)?, at, bytes),
+        if length >= 0 || io::Error::last_os_error().raw_os_error() == Some(libc::EFAULT) {
+            return ReadOutcome::InvalidAddress;
+        }
+        self.read_through_proc(tid, pointer, bytes)
+    }
+
+    /// Reads the memory of a thread for which `process_vm_readv` is denied.
+    fn read_through_proc(&self, tid: u32, pointer: u64, bytes: &mut [u8]) -> ReadOutcome {
+        // A sandbox may forbid only the system call.
+        if let Ok(memory) = ProcDir::Id(tid).open_memory() {
+            return read_file(&memory, pointer, bytes);
+        }
+
+        let kept_file = DescriptorTable::of_thread(tid)
+            .ok()
+            .and_then(|table| self.kept_files.get(&table.pid));
+        match kept_file {
+            Some(memory) => read_file(memory, pointer, bytes),
+            None => ReadOutcome::Inaccessible,
         }
     }
 }
 
-/// Returns `None` if the process has exited or executed another program since the file was opened.
-fn read_file(memory: &File, at: u64, bytes: &mut [u8]) -> Option<bool> {
-    match memory.read_at(bytes, at) {
-        Ok(0) => None,
-        read => Some(read.is_ok_and(|length| length == bytes.len())),
+fn read_file(memory: &File, pointer: u64, bytes: &mut [u8]) -> ReadOutcome {
+    match memory.read_at(bytes, pointer) {
+        // The process has exited or executed another program since the file was opened.
+        Ok(0) => ReadOutcome::Inaccessible,
+        Ok(length) if length == bytes.len() => ReadOutcome::Filled,
+        _ => ReadOutcome::InvalidAddress,
     }
 }

@@ -1,205 +1,90 @@
 //! Replaces an unconnected socket with a socket from another network namespace.
 
-use std::ffi::c_int;
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::{AsRawFd, RawFd};
+use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 
-use libc::{IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, IPPROTO_UDP, SOL_SOCKET};
 use rustix::event::epoll;
 use socket2::Socket;
 
-use super::descriptors::Table;
+use super::descriptors::DescriptorTable;
 use super::epoll::{Registration, transfer};
-use super::search::Search;
+use super::references::ReferenceSearch;
+use super::socket_options::copy_options;
+use super::status::check_status;
 
-/// The socket options that are copied to the new socket, grouped by protocol level. Applications
-/// commonly set these before `connect` or `bind`.
-const OPTIONS: &[(c_int, &[c_int])] = &[
-    (
-        SOL_SOCKET,
-        &[
-            libc::SO_REUSEADDR,
-            libc::SO_REUSEPORT,
-            libc::SO_KEEPALIVE,
-            libc::SO_BROADCAST,
-            libc::SO_LINGER,
-        ],
-    ),
-    (
-        SOL_SOCKET,
-        &[
-            libc::SO_RCVTIMEO,
-            libc::SO_SNDTIMEO,
-            libc::SO_RCVLOWAT,
-            libc::SO_OOBINLINE,
-            libc::SO_TIMESTAMP,
-        ],
-    ),
-    (
-        IPPROTO_TCP,
-        &[
-            libc::TCP_NODELAY,
-            libc::TCP_KEEPIDLE,
-            libc::TCP_KEEPINTVL,
-            libc::TCP_KEEPCNT,
-            libc::TCP_SYNCNT,
-        ],
-    ),
-    (
-        IPPROTO_TCP,
-        &[
-            libc::TCP_USER_TIMEOUT,
-            libc::TCP_MAXSEG,
-            libc::TCP_CORK,
-            libc::TCP_NOTSENT_LOWAT,
-        ],
-    ),
-    (IPPROTO_UDP, &[libc::UDP_SEGMENT, libc::UDP_GRO]),
-    (
-        IPPROTO_IP,
-        &[
-            libc::IP_TOS,
-            libc::IP_TTL,
-            libc::IP_MTU_DISCOVER,
-            libc::IP_PKTINFO,
-            libc::IP_RECVTOS,
-        ],
-    ),
-    (IPPROTO_IP, &[libc::IP_RECVERR, libc::IP_RECVTTL]),
-    (
-        IPPROTO_IPV6,
-        &[
-            libc::IPV6_V6ONLY,
-            libc::IPV6_RECVPKTINFO,
-            libc::IPV6_RECVTCLASS,
-            libc::IPV6_MTU_DISCOVER,
-        ],
-    ),
-];
-
-/// Gives `new` the flags, the options and the local port of `old`.
-pub(super) fn imitate(old: &Socket, new: &Socket) -> io::Result<()> {
+/// Gives `new` the blocking mode, the options and the local port of `old`.
+pub(super) fn copy_settings(old: &Socket, new: &Socket) -> io::Result<()> {
     new.set_nonblocking(old.nonblocking()?)?;
-    for &(level, names) in OPTIONS {
-        for &name in names {
-            let changed = option(old, level, name)
-                .filter(|value| Some(value) != option(new, level, name).as_ref());
-            changed.map_or(Ok(()), |value| set_option(new, level, name, &value))?;
-        }
+    copy_options(old, new)?;
+
+    match old.local_addr()?.as_socket() {
+        Some(local) if local.port() != 0 => bind_preferring_port(new, local),
+        _ => Ok(()),
     }
-    // Copy a buffer size only if it was changed, since setting it turns off automatic tuning. Halve
-    // it, because the kernel doubles the value that is set.
-    if old.recv_buffer_size()? != new.recv_buffer_size()? {
-        new.set_recv_buffer_size(old.recv_buffer_size()? / 2)?;
-    }
-    if old.send_buffer_size()? != new.send_buffer_size()? {
-        new.set_send_buffer_size(old.send_buffer_size()? / 2)?;
-    }
-    let Some(local) = old
-        .local_addr()?
-        .as_socket()
-        .filter(|local| local.port() != 0)
-    else {
-        return Ok(());
-    };
-    // If the local port is taken, bind to any free port. The kernel may have assigned the same port
-    // to a socket that was moved into this namespace earlier.
-    new.bind(&local.into())
-        .or_else(|_| new.bind(&SocketAddr::new(local.ip(), 0).into()))
+}
+
+/// Binds to `local`, or to any free port if its port is taken. The kernel may have assigned the
+/// same port to a socket that was moved into this namespace earlier.
+fn bind_preferring_port(socket: &Socket, local: SocketAddr) -> io::Result<()> {
+    let any_port = SocketAddr::new(local.ip(), 0);
+    socket
+        .bind(&local.into())
+        .or_else(|_| socket.bind(&any_port.into()))
 }
 
 /// Makes all descriptors and epoll registrations that this process has for `old` refer to `new`.
-pub(super) fn replace_own(old: &Socket, new: &Socket) -> io::Result<()> {
-    let table = Table::of(rustix::thread::gettid().as_raw_pid().unsigned_abs())?;
-    let (search, fd, inode) = (
-        Search::own(table),
-        old.as_raw_fd(),
-        rustix::fs::fstat(old)?.st_ino,
-    );
-    let registrations = search.registrations(fd, inode);
-    // The kernel removes this registration when the last descriptor of the old socket closes. That
-    // saves the search for duplicates in the usual case.
-    let witness = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-    epoll::add(
-        &witness,
-        old,
-        epoll::EventData::new_u64(0),
-        epoll::EventFlags::empty(),
-    )?;
-    transfer(fd, &registrations, || overwrite(fd, new))?;
-    if Registration::find(witness.as_raw_fd(), table.tid, fd, inode).is_some() {
-        for duplicate in search.duplicates(fd, inode) {
+pub(super) fn replace_own_socket(old: &Socket, new: &Socket) -> io::Result<()> {
+    let tid = rustix::thread::gettid().as_raw_pid().unsigned_abs();
+    let table = DescriptorTable::of_thread(tid)?;
+    let search = ReferenceSearch::in_own_process(table);
+    let fd = old.as_raw_fd();
+    let inode = rustix::fs::fstat(old)?.st_ino;
+    let registrations = search.find_registrations(fd, inode);
+
+    // The kernel removes the registration in this probe when the last descriptor of the old socket
+    // closes. That saves the search for duplicates in the usual case, in which there are none.
+    let probe = create_epoll_with(old)?;
+    transfer(fd, &registrations, || overwrite_descriptor(fd, new))?;
+    let has_duplicates = Registration::find(probe.as_raw_fd(), tid, fd, inode).is_some();
+    if !has_duplicates {
+        return Ok(());
+    }
+
+    for duplicate in search.find_duplicates(fd, inode) {
+        let registrations = search.find_registrations(duplicate, inode);
+        transfer(duplicate, &registrations, || {
             // Another thread may have closed the duplicate since the search, and reused its number.
-            let replace = || {
-                if table.is_socket(duplicate, inode) {
-                    overwrite(duplicate, new)
-                } else {
-                    Ok(())
-                }
-            };
-            transfer(duplicate, &search.registrations(duplicate, inode), replace)?;
-        }
+            if !table.is_socket(duplicate, inode) {
+                return Ok(());
+            }
+            overwrite_descriptor(duplicate, new)
+        })?;
     }
     Ok(())
 }
 
-fn overwrite(fd: RawFd, new: &Socket) -> io::Result<()> {
+/// Creates an epoll instance in which `socket` is registered, without any events.
+fn create_epoll_with(socket: &Socket) -> io::Result<OwnedFd> {
+    let instance = epoll::create(epoll::CreateFlags::CLOEXEC)?;
+    let data = epoll::EventData::new_u64(0);
+    epoll::add(&instance, socket, data, epoll::EventFlags::empty())?;
+    Ok(instance)
+}
+
+/// Makes `fd` refer to `new`, and keeps its close-on-exec flag.
+fn overwrite_descriptor(fd: RawFd, new: &Socket) -> io::Result<()> {
+    // SAFETY: this only reads the flags of the descriptor.
+    let descriptor_flags = unsafe { libc::fcntl(fd, libc::F_GETFD) };
+    let is_closed_on_exec = descriptor_flags & libc::FD_CLOEXEC != 0;
+    let flags = if is_closed_on_exec {
+        libc::O_CLOEXEC
+    } else {
+        0
+    };
+
     // SAFETY: `fd` stays open, and stays a socket of the same kind, so its owner can go on using
     // it.
-    let result = unsafe {
-        let is_closed_on_exec = libc::fcntl(fd, libc::F_GETFD) & libc::FD_CLOEXEC != 0;
-        libc::dup3(
-            new.as_raw_fd(),
-            fd,
-            if is_closed_on_exec {
-                libc::O_CLOEXEC
-            } else {
-                0
-            },
-        )
-    };
-    if result < 0 {
-        Err(io::Error::last_os_error())
-    } else {
-        Ok(())
-    }
-}
-
-/// `None` if the socket has no such option.
-pub(super) fn option(socket: &Socket, level: c_int, name: c_int) -> Option<Vec<u8>> {
-    let mut value = [0_u8; size_of::<libc::timeval>()];
-    let mut length = value.len() as libc::socklen_t;
-    // SAFETY: the kernel writes at most `length` bytes.
-    let result = unsafe {
-        libc::getsockopt(
-            socket.as_raw_fd(),
-            level,
-            name,
-            value.as_mut_ptr().cast(),
-            &raw mut length,
-        )
-    };
-    (result == 0).then(|| value[..length as usize].to_vec())
-}
-
-pub(super) fn set_option(
-    socket: &Socket,
-    level: c_int,
-    name: c_int,
-    value: &[u8],
-) -> io::Result<()> {
-    // SAFETY: the kernel reads the bytes of `value`.
-    match unsafe {
-        libc::setsockopt(
-            socket.as_raw_fd(),
-            level,
-            name,
-            value.as_ptr().cast(),
-            value.len() as u32,
-        )
-    } {
-        0 => Ok(()),
-        _ => Err(io::Error::last_os_error()),
-    }
+    let status = unsafe { libc::dup3(new.as_raw_fd(), fd, flags) };
+    check_status(status)
 }

@@ -25,43 +25,36 @@ pub(super) fn copy_descriptor(pid: u32, fd: RawFd) -> io::Result<OwnedFd> {
     Ok(pidfd_getfd(process, fd, PidfdGetfdFlags::empty())?)
 }
 
-/// Sends the descriptor `socket` over a Unix socket, attached to a single data byte.
-pub(crate) fn send_socket(over: &UnixStream, socket: &OwnedFd) -> io::Result<()> {
-    let (mut space, sockets) = (
-        [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))],
-        [socket.as_fd()],
-    );
+/// Sends the descriptor `socket` over the Unix socket `channel`, attached to a single data byte.
+pub(crate) fn send_socket(channel: &UnixStream, socket: &OwnedFd) -> io::Result<()> {
+    let sockets = [socket.as_fd()];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = SendAncillaryBuffer::new(&mut space);
     control.push(SendAncillaryMessage::ScmRights(&sockets));
-    retry_on_intr(|| {
-        rustix::net::sendmsg(
-            over,
-            &[IoSlice::new(&[0])],
-            &mut control,
-            SendFlags::NOSIGNAL,
-        )
-    })?;
+
+    let data = [IoSlice::new(&[0])];
+    retry_on_intr(|| rustix::net::sendmsg(channel, &data, &mut control, SendFlags::NOSIGNAL))?;
     Ok(())
 }
 
 /// Receives a socket descriptor. Returns `None` if this process has reached its limit of open
-/// files.
-pub(crate) fn receive_socket(over: &UnixStream) -> io::Result<Option<OwnedFd>> {
+/// files, because the kernel then delivers the data byte without the descriptor.
+pub(crate) fn receive_socket(channel: &UnixStream) -> io::Result<Option<OwnedFd>> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
-    let receive = || {
-        rustix::net::recvmsg(
-            over,
-            &mut [IoSliceMut::new(&mut [0])],
-            &mut control,
-            RecvFlags::CMSG_CLOEXEC,
-        )
-    };
-    if retry_on_intr(receive)?.bytes == 0 {
+    let mut byte = [0];
+    let mut data = [IoSliceMut::new(&mut byte)];
+
+    let received = retry_on_intr(|| {
+        rustix::net::recvmsg(channel, &mut data, &mut control, RecvFlags::CMSG_CLOEXEC)
+    })?;
+    if received.bytes == 0 {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
-    Ok(control.drain().find_map(|message| match message {
+
+    let socket = control.drain().find_map(|message| match message {
         RecvAncillaryMessage::ScmRights(mut sockets) => sockets.next(),
         _ => None,
-    }))
+    });
+    Ok(socket)
 }

@@ -3,9 +3,13 @@
 //! Until the process has a test network, each wrapper only calls the original function. Afterwards,
 //! it first reads the address. For an address outside the test networks, a wrapper neither
 //! allocates nor takes a lock, so it stays safe in a signal handler and after `fork`.
+//!
+//! If the address belongs to a test network, the wrapper moves the socket there. On a thread with a
+//! seccomp filter, it then makes the system call itself, because the C library could not pass the
+//! tag that exempts the call from our filter.
 
 use std::ffi::{CStr, c_int, c_long, c_uint, c_void};
-use std::os::fd::BorrowedFd;
+use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
 use std::sync::OnceLock;
 
 use libc::{mmsghdr, msghdr, sockaddr, socklen_t};
@@ -35,8 +39,12 @@ macro_rules! weak_symbol {
     };
 }
 
-macro_rules! wrap {
-    ($($name:ident($($argument:ident: $type:ty),*) -> $result:ty = $call:ident;)*) => {
+/// Defines a wrapper for each of the given functions, and the table of their originals. The first
+/// parameter of each function is its socket, and is not listed.
+macro_rules! define_wrappers {
+    ($(
+        fn $name:ident($($argument:ident: $type:ty),* $(,)?) -> $result:ty = $call:ident;
+    )*) => {
         struct Originals {
             $($name: Original,)*
         }
@@ -44,7 +52,9 @@ macro_rules! wrap {
         static ORIGINALS: OnceLock<Originals> = OnceLock::new();
 
         extern "C" fn find_originals() {
-            ORIGINALS.get_or_init(|| Originals { $($name: Original::find(concat!(stringify!($name), "\0")),)* });
+            ORIGINALS.get_or_init(|| Originals {
+                $($name: Original::find(concat!(stringify!($name), "\0")),)*
+            });
         }
 
         $(
@@ -53,21 +63,32 @@ macro_rules! wrap {
 
             /// # Safety
             /// The requirements are the same as for the C library function of this name.
-            #[cfg_attr(any(sanitized, not(any(target_arch = "x86_64", target_arch = "aarch64"))), unsafe(no_mangle))]
+            #[cfg_attr(
+                any(sanitized, not(any(target_arch = "x86_64", target_arch = "aarch64"))),
+                unsafe(no_mangle)
+            )]
             unsafe extern "C" fn $name(fd: c_int, $($argument: $type),*) -> $result {
                 type Function = Option<unsafe extern "C" fn(c_int, $($type),*) -> $result>;
-                let original = ORIGINALS.get().map(|it| it.$name).unwrap_or_default();
-                // SAFETY: the arguments are those of this call, and `dlsym` has returned a function
-                // of this type.
+
+                // The table is still empty if an earlier ELF constructor makes this call.
+                let original = ORIGINALS.get().map(|table| table.$name).unwrap_or_default();
+                // SAFETY: the address is 0, or `dlsym` has returned it for a function of this type.
+                let function = unsafe { std::mem::transmute::<usize, Function>(original.address) };
+
+                let arguments = [fd as u64, $($argument as u64),*];
+                // SAFETY: these are the arguments of this call, which the caller keeps valid.
+                let Ok(exempt_fd) = (unsafe { prepare_call(libc::$call, &arguments) }) else {
+                    return -1;
+                };
+
+                // SAFETY: each branch passes on the arguments of this call.
                 unsafe {
-                    let function = std::mem::transmute::<usize, Function>(original.address);
-                    match (prepare(libc::$call, &[fd as u64, $($argument as u64),*]), function) {
-                        (Err(_), _) => -1,
-                        (Ok(Some(exempt)), _) if !original.is_preloaded => {
-                            libc::syscall(libc::$call, exempt, $($argument),*) as $result
+                    match (exempt_fd, function) {
+                        (Some(exempt_fd), _) if !original.is_preloaded => {
+                            libc::syscall(libc::$call, exempt_fd, $($argument),*) as $result
                         }
-                        (Ok(_), Some(function)) => function(fd, $($argument),*),
-                        (Ok(_), None) => libc::syscall(libc::$call, fd, $($argument),*) as $result,
+                        (_, Some(function)) => function(fd, $($argument),*),
+                        (_, None) => libc::syscall(libc::$call, fd, $($argument),*) as $result,
                     }
                 }
             }
@@ -75,12 +96,18 @@ macro_rules! wrap {
     };
 }
 
-wrap! {
-    connect(to: *const sockaddr, length: socklen_t) -> c_int = SYS_connect;
-    bind(to: *const sockaddr, length: socklen_t) -> c_int = SYS_bind;
-    sendto(data: *const c_void, size: usize, flags: c_int, to: *const sockaddr, length: socklen_t) -> isize = SYS_sendto;
-    sendmsg(message: *const msghdr, flags: c_int) -> isize = SYS_sendmsg;
-    sendmmsg(messages: *mut mmsghdr, count: c_uint, flags: c_int) -> c_int = SYS_sendmmsg;
+define_wrappers! {
+    fn connect(to: *const sockaddr, length: socklen_t) -> c_int = SYS_connect;
+    fn bind(to: *const sockaddr, length: socklen_t) -> c_int = SYS_bind;
+    fn sendto(
+        data: *const c_void,
+        size: usize,
+        flags: c_int,
+        to: *const sockaddr,
+        length: socklen_t,
+    ) -> isize = SYS_sendto;
+    fn sendmsg(message: *const msghdr, flags: c_int) -> isize = SYS_sendmsg;
+    fn sendmmsg(messages: *mut mmsghdr, count: c_uint, flags: c_int) -> c_int = SYS_sendmmsg;
 }
 
 /// An ELF constructor that looks up the original functions. It must run before the `before_main`
@@ -92,7 +119,7 @@ static FIND_ORIGINALS: extern "C" fn() = find_originals;
 /// The function that a wrapper overrides.
 #[derive(Clone, Copy, Default)]
 struct Original {
-    /// 0 in a static executable.
+    /// The address of the function. It is 0 in a static executable.
     address: usize,
     /// Whether the function belongs to another library than the C library. A system call cannot
     /// stand in for it then.
@@ -105,56 +132,90 @@ impl Original {
         let name = CStr::from_bytes_with_nul(name.as_bytes())
             .unwrap_or_default()
             .as_ptr();
+
+        // SAFETY: `name` is a C string.
+        let address = unsafe { libc::dlsym(libc::RTLD_NEXT, name) };
+        if address.is_null() {
+            return Self::default();
+        }
+
         // SAFETY: both names are C strings. With `RTLD_NOLOAD`, `dlopen` only finds a library that
         // is already loaded.
-        unsafe {
-            let address = libc::dlsym(libc::RTLD_NEXT, name);
+        let address_in_c_library = unsafe {
             let c_library =
-                || libc::dlopen(c"libc.so.6".as_ptr(), libc::RTLD_LAZY | libc::RTLD_NOLOAD);
-            let is_preloaded = !address.is_null() && address != libc::dlsym(c_library(), name);
-            Self {
-                address: address as usize,
-                is_preloaded,
-            }
+                libc::dlopen(c"libc.so.6".as_ptr(), libc::RTLD_LAZY | libc::RTLD_NOLOAD);
+            libc::dlsym(c_library, name)
+        };
+        Self {
+            address: address as usize,
+            is_preloaded: address != address_in_c_library,
         }
     }
 }
 
 /// Moves the socket of a system call into a test network, if the address argument belongs to such a
-/// network. Returns the descriptor argument that [exempts](filter::exempt) the call from the
-/// filter, if it needs one. Changes `errno` only if it fails.
+/// network. Returns the descriptor argument that [exempts](filter::exempt_descriptor) the call from
+/// the filter, if it needs one. Changes `errno` only if it fails.
 ///
 /// # Safety
-/// No other thread may unmap or write what the arguments point to.
-unsafe fn prepare(call: c_long, given: &[u64]) -> Result<Option<usize>, Errno> {
-    let Some(owner) = redirect::owner() else {
+/// No other thread may unmap or write what the arguments point to, or close the socket.
+unsafe fn prepare_call(call: c_long, arguments: &[u64]) -> Result<Option<usize>, Errno> {
+    let Some(owner_pid) = redirect::owner_pid() else {
         return Ok(None);
     };
-    let (fd, args) = (
-        given[0] as c_int,
-        std::array::from_fn(|at| given.get(at).copied().unwrap_or(0)),
-    );
-    // SAFETY: `errno` belongs to this thread. The caller guarantees that the memory behind the
-    // arguments stays mapped and unchanged. The descriptor stays open, because its owner is in a
-    // call that uses it.
-    unsafe {
-        let (errno, read) = (libc::__errno_location(), |at, bytes: &mut [u8]| {
-            destination::read_own(at, bytes)
-        });
-        let (before, socket) = (*errno, (fd >= 0).then(|| BorrowedFd::borrow_raw(fd)));
-        let found =
-            destination::find(call, args, read, Route::to).zip(socket.as_ref().map(SockRef::from));
-        let prepared = match found.filter(|(route, socket)| !route.has(socket)) {
-            None => Ok(filter::exempt(fd)),
-            Some((route, socket)) if owner == std::process::id() => route
-                .take_own(&socket)
-                .map(|()| filter::exempt(fd))
-                .map_err(|error| redirect::errno(&error)),
-            // This is a forked child. Only the filter can move its socket.
-            Some(_) if filter::is_installed() => Ok(None),
-            Some(_) => Err(Errno::NETUNREACH),
-        };
-        *errno = prepared.map_or_else(Errno::raw_os_error, |_| before);
-        prepared
+    // SAFETY: `errno` belongs to this thread.
+    let saved_errno = unsafe { *libc::__errno_location() };
+
+    let mut args = [0; 6];
+    args[..arguments.len()].copy_from_slice(arguments);
+    let read = |pointer, bytes: &mut [u8]| {
+        // SAFETY: the caller guarantees that the memory behind the arguments stays mapped and
+        // unchanged.
+        unsafe { destination::read_own_memory(pointer, bytes) }
+    };
+    let route = destination::find(call, args, read, Route::to);
+
+    let fd = args[0] as RawFd;
+    let result = match route {
+        Some(route) if fd >= 0 => {
+            // SAFETY: the descriptor stays open, because its owner is in a call that uses it.
+            let socket = unsafe { BorrowedFd::borrow_raw(fd) };
+            prepare_socket(socket, &route, owner_pid)
+        }
+        _ => Ok(filter::exempt_descriptor(fd)),
+    };
+
+    let errno = match result {
+        Ok(_) => saved_errno,
+        Err(errno) => errno.raw_os_error(),
+    };
+    // SAFETY: `errno` belongs to this thread.
+    unsafe { *libc::__errno_location() = errno };
+    result
+}
+
+/// Does the work of [`prepare_call`] for a call that addresses the test network of `route`.
+fn prepare_socket(
+    fd: BorrowedFd<'_>,
+    route: &Route,
+    owner_pid: u32,
+) -> Result<Option<usize>, Errno> {
+    let socket = SockRef::from(&fd);
+
+    if !route.contains(&socket) {
+        let is_forked_child = std::process::id() != owner_pid;
+        if is_forked_child {
+            // Only the filter can move the socket of a child, so this call must not be exempt.
+            return if filter::is_installed() {
+                Ok(None)
+            } else {
+                Err(Errno::NETUNREACH)
+            };
+        }
+
+        route
+            .move_own_socket(&socket)
+            .map_err(|error| redirect::errno_of_failed_move(&error))?;
     }
+    Ok(filter::exempt_descriptor(fd.as_raw_fd()))
 }
