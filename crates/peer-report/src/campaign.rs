@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crate::json::object::Object;
 use crate::json::result_json;
-pub use crate::render::phrases::counted;
+use crate::render::phrases::counted;
 
 /// The format version of a campaign's JSON object.
 const FORMAT_VERSION: u32 = 1;

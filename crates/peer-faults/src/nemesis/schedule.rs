@@ -25,8 +25,8 @@ use std::fmt;
 use std::time::Duration;
 
 use peer_disk::Moment;
-use peer_report::campaign::counted;
 use peer_report::facts::clock_fault::ClockFault;
+use peer_report::render::phrases::counted;
 
 use super::words::quoted;
 use crate::history::Manner;

@@ -3,8 +3,8 @@
 use peer_harness::context::rerun;
 use peer_harness::outcome::AttemptOutcome;
 use peer_harness::private::Test;
-use peer_report::campaign::counted;
 use peer_report::facts::replay::{NEMESIS, Replay};
+use peer_report::render::phrases::counted;
 use peer_runtime::scope::{BundleAttachment, Scope};
 
 use crate::histories;
