@@ -1,6 +1,6 @@
 //! The table and the targets of this bench.
 
-use support::bench::marks::{Mark, most};
+use support::bench::marks::{Mark, at_most};
 use support::bench::table::{Row, compared};
 
 const fn least(
@@ -31,7 +31,7 @@ const fn megabytes(text: &'static str, figure: &'static str, most: f64) -> Mark 
 }
 
 pub(crate) const MARKS: [Mark; 19] = [
-    most("boot: at most 3x floor", "boot_stdio", "floor_boot", 3.0),
+    at_most("boot: at most 3x floor", "boot_stdio", "floor_boot", 3.0),
     least(
         "calls per second, standard I/O: at least 3x OTP's",
         "calls_per_s_stdio",
@@ -44,80 +44,80 @@ pub(crate) const MARKS: [Mark; 19] = [
         "otp_calls_per_s_tcp",
         3.0,
     ),
-    most(
+    at_most(
         "1 MiB on standard I/O: at most 1.5x floor",
         "echo_1MiB_stdio",
         "floor_echo_1MiB_stdio",
         1.5,
     ),
-    most(
+    at_most(
         "1 MiB on TCP: at most 2x floor",
         "echo_1MiB_tcp",
         "floor_echo_1MiB_tcp",
         2.0,
     ),
-    most(
+    at_most(
         "1 MiB as `Vec<u8>`, standard I/O: at most 1.2x bytes",
         "echo_1MiB_vec_u8_stdio",
         "echo_1MiB_stdio",
         1.2,
     ),
-    most(
+    at_most(
         "1 MiB as `Vec<u8>`, TCP: at most 1.2x bytes",
         "echo_1MiB_vec_u8_tcp",
         "echo_1MiB_tcp",
         1.2,
     ),
-    most(
+    at_most(
         "500 peers: at most 1.5x floor",
         "500_peers",
         "floor_500_processes",
         1.5,
     ),
-    most(
+    at_most(
         "async closure, one CPU: at most 1.2x async `#[remote]`",
         "async_closure_1cpu",
         "async_remote_1cpu",
         1.2,
     ),
-    most(
+    at_most(
         "async closure: at most 1.2x async `#[remote]`",
         "async_closure",
         "async_remote",
         1.2,
     ),
-    most(
+    at_most(
         "synchronous closure, one CPU: at most 1.2x async `#[remote]`",
         "sync_closure_1cpu",
         "async_remote_1cpu",
         1.2,
     ),
-    most(
+    at_most(
         "synchronous closure: at most 1.2x async `#[remote]`",
         "sync_closure",
         "async_remote",
         1.2,
     ),
-    most(
+    at_most(
         "`Remote::with`, one CPU: at most 1.2x async `#[remote]`",
         "remote_with_1cpu",
         "async_remote_1cpu",
         1.2,
     ),
-    most(
+    at_most(
         "`Remote::with`: at most 1.2x async `#[remote]`",
         "remote_with",
         "async_remote",
         1.2,
     ),
     // The ratio of the costs is the inverse of the ratio of the rates.
-    most(
+    at_most(
         "async closure, 64 callers: at most 1.2x async `#[remote]`",
         "async_remote_per_s",
         "async_closure_per_s",
         1.2,
     ),
-    most(
+    at_most(
         "memory after 100,000 handles: at most 1.1x that after 1,000",
         "handles_100000_memory",
         "handles_1000_memory",

@@ -8,62 +8,62 @@ use std::time::Instant;
 
 use peer::erlang::Erlang;
 use peer::prelude::*;
-use support::bench::marks::{Mark, most};
+use support::bench::marks::{Mark, at_most};
 use support::bench::table::{Row, Table, compared};
 use support::bench::{cpu, marks};
 
 type Outcome<T = ()> = peer::Result<T>;
 
 const MARKS: [Mark; 9] = [
-    most(
+    at_most(
         "boot on standard I/O: at most a tenth of Erlang's",
         "rust_standard_io_boot",
         "erl_standard_io_boot",
         0.1,
     ),
-    most(
+    at_most(
         "boot on TCP: at most a tenth of Erlang's",
         "rust_tcp_boot",
         "erl_tcp_boot",
         0.1,
     ),
-    most(
+    at_most(
         "boot on distribution: at most a tenth of Erlang's",
         "rust_dist_boot",
         "erl_dist_boot",
         0.1,
     ),
-    most(
+    at_most(
         "call on standard I/O: at most 0.7x of Erlang's",
         "rust_standard_io_call",
         "erl_standard_io_call",
         0.7,
     ),
-    most(
+    at_most(
         "call on TCP: at most 0.7x of Erlang's",
         "rust_tcp_call",
         "erl_tcp_call",
         0.7,
     ),
-    most(
+    at_most(
         "call on distribution: at most 1.1x of Erlang's",
         "rust_dist_call",
         "erl_dist_call",
         1.1,
     ),
-    most(
+    at_most(
         "1 MiB on standard I/O: at most 0.7x of Erlang's",
         "rust_standard_io_1MiB",
         "erl_standard_io_1MiB",
         0.7,
     ),
-    most(
+    at_most(
         "call of an Erlang peer on standard I/O: at most 1.1x of OTP's",
         "peer_to_erl_standard_io",
         "otp_to_erl_standard_io",
         1.1,
     ),
-    most(
+    at_most(
         "call of an Erlang peer on TCP: at most 1.1x of OTP's",
         "peer_to_erl_tcp",
         "otp_to_erl_tcp",

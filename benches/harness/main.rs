@@ -23,7 +23,7 @@ mod runs;
 mod suite;
 
 use runs::{Role, Run, libtest};
-use support::bench::marks::{Mark, most};
+use support::bench::marks::{Mark, at_most};
 use support::bench::table::{Table, compared};
 use support::bench::{marks, parts};
 
@@ -40,19 +40,19 @@ const MARKS: [Mark; 5] = [
         unit: " ms",
         at_least: false,
     },
-    most(
+    at_most(
         "a test with one node: at most 5 % over a bare loop",
         "test_1_node",
         "bare_1_node",
         1.05,
     ),
-    most(
+    at_most(
         "a test with four nodes: at most 5 % over a bare loop",
         "test_4_nodes",
         "bare_4_nodes",
         1.05,
     ),
-    most(
+    at_most(
         "40 tests of 4 nodes: at most 15 % over boots and bodies by slots",
         "slots_40x4",
         "ideal_40x4",

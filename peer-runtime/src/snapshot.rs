@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use peer_base::text::sanitize;
 use peer_base::util::timeouts;
-use peer_report::facts::description::Description;
+use peer_report::facts::description::PeerDescription;
 
 use crate::link::pending_calls::{CallInFlight, ReturnedErr};
 use crate::output::exit_explanation::format_exit;
@@ -132,7 +132,7 @@ impl PeerSnapshot {
         self.peer.identity.node()
     }
 
-    pub fn description(&self) -> Description {
+    pub fn description(&self) -> PeerDescription {
         self.description_with_locations(|_| None)
     }
 
@@ -141,7 +141,7 @@ impl PeerSnapshot {
     pub fn description_with_locations<'a>(
         &self,
         mut location_of: impl FnMut(&str) -> Option<&'a str>,
-    ) -> Description {
+    ) -> PeerDescription {
         let state = self.state();
         let is_paused = self.paused && !matches!(state, PeerState::Down(_));
         let state_suffix = if is_paused { ", paused" } else { "" };
@@ -162,7 +162,7 @@ impl PeerSnapshot {
             format!("`{}`, {age} ago", err.function)
         });
 
-        Description {
+        PeerDescription {
             calls: truncate_list(calls),
             last_err,
             barriers: truncate_list(barriers),
@@ -191,7 +191,11 @@ pub(crate) fn quoted_command_line(peer: &Incarnation) -> String {
 
 /// Describes a peer in this `state`, without its calls and barriers. `state_suffix` is appended to
 /// the state.
-pub(crate) fn describe(peer: &Incarnation, state: &PeerState, state_suffix: &str) -> Description {
+pub(crate) fn describe(
+    peer: &Incarnation,
+    state: &PeerState,
+    state_suffix: &str,
+) -> PeerDescription {
     let host = address::remote_host_name(peer)
         .map(|host| format!(" on {host}"))
         .unwrap_or_default();
@@ -207,7 +211,7 @@ pub(crate) fn describe(peer: &Incarnation, state: &PeerState, state_suffix: &str
     }
     let (crash_details, crash_frames) = peer.crash_site.details();
 
-    Description {
+    PeerDescription {
         id: peer.identity.id(),
         nickname: peer.identity.nickname(),
         node: peer.identity.node(),

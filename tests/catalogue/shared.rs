@@ -27,7 +27,7 @@ fn deadlocks(stacks: &Stacks) -> usize {
 /// test.
 #[peer_test(nodes = 1)]
 async fn a_deadlock_is_found_while_another_test_samples_its_node(nodes: Nodes) {
-    let sample = || Stacks::of(vec![(NodeId::named("bank"), nodes[0].os_pid())], |_| None);
+    let sample = || Stacks::sample(vec![(NodeId::named("bank"), nodes[0].os_pid())], |_| None);
     nodes[0].cast(hangs::transfer, ());
     until("the deadlock", async || deadlocks(&sample()) == 1).await;
     let all = [sample(), sample(), sample()];

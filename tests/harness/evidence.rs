@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 use support::dumps::{BOTH, below, bundles, dumping, location, remove_kept, text};
-use support::runs::{has_line, start};
+use support::runs::{assert_has_line, start};
 use support::suite::{cargo, executable, suite};
 use support::{Folder, run, says};
 
@@ -236,7 +236,7 @@ fn a_test_that_exits_the_process_leaves_a_bundle() {
         ran.says(&[bundle.to_str().unwrap()]);
         assert_eq!(summary["nodes"][0]["state"], "running");
         assert_eq!(summary["verdict"], "failed");
-        has_line(
+        assert_has_line(
             &text(folder.path("summary.md")),
             &["hanging::exits", "failed", "std::process::exit"],
         );

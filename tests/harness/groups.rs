@@ -10,7 +10,7 @@ use crate::facts::Scenario;
 use crate::golden;
 use rustix::process::{Pid, Signal};
 use support::dumps::location_in;
-use support::runs::{ABANDONED_AFTER, has_line, lines_with, mentions};
+use support::runs::{ABANDONED_AFTER, assert_has_line, lines_with, mentions};
 use support::suite::{executable, suite};
 use support::{DEADLINE, Folder, Ran, run, within, without_harness};
 
@@ -257,7 +257,7 @@ fn tests_continue_when_output_is_not_read() {
         "[peer] ",
         " lines were dropped here: standard output was read too slowly",
     ]);
-    has_line(
+    assert_has_line(
         &ran.stdout,
         &["unread::of_a_test::hangs", "FAILED", "300ms"],
     );
@@ -328,7 +328,7 @@ fn a_blocked_thread_is_reported_with_its_hook() {
     }
     for (run, name) in noted {
         let ran = run.join().unwrap().passed();
-        has_line(&ran.stderr, &[&name, "10s"]);
+        assert_has_line(&ran.stderr, &[&name, "10s"]);
         assert_eq!(
             (ran.stderr.lines().count(), results(&ran).len()),
             (1, 1),
@@ -359,7 +359,7 @@ fn time_traps_are_the_nearest_ones() {
     compare("traps", false);
     let test = "traps::no_trap::of_the_test_counts_all_the_same";
     let longer = run(groups(&["--exact", test, JSON]).env("PEER_TIMETRAP_FACTOR", "3")).failed();
-    has_line(
+    assert_has_line(
         string(&assert_verdict(&longer, test, "timed_out")["cause"]),
         &["1.2s"],
     );
@@ -516,7 +516,7 @@ fn an_interrupt_does_not_wait_for_abandoned_threads() {
         "interrupted::given_up_before_it::blocks_its_thread_too",
         "timed_out",
     );
-    has_line(string(&result["cause"]), &["300ms"]);
+    assert_has_line(string(&result["cause"]), &["300ms"]);
     // A run that waits for a thread gives up after 10 s, and says so.
     assert!(
         result["abandoned"] == true && !mentions(&ran.text(), "10s") && is_gone(node),

@@ -6,7 +6,7 @@ use std::process::Command;
 use peer::Reason;
 use serde_json::{Value, json};
 use support::dumps::{BOTH, bundles, dumping, location_in, text};
-use support::runs::{has_line, lines_with};
+use support::runs::{assert_has_line, lines_with};
 use support::suite::{cargo, executable, suite};
 use support::{Folder, Ran, run, says};
 
@@ -202,7 +202,7 @@ fn the_report_ends_with_the_command_that_cargo_needs() {
             &format!(" {line} | Err(error.into())\n"),
             " | ERROR kv: no quorum\n",
         ]);
-        has_line(
+        assert_has_line(
             &ran.text(),
             &["cluster[1]: ", &Reason::Exited(3).to_string()],
         );

@@ -6,7 +6,7 @@ use std::process::Command;
 use peer::Reason;
 use serde_json::Value;
 use support::dumps::location_in;
-use support::runs::has_line;
+use support::runs::assert_has_line;
 use support::suite::executable;
 use support::{Ran, command, run, says};
 
@@ -33,7 +33,7 @@ fn case(name: &str) -> Ran {
 fn fails_in(name: &str, rank: usize, cause: &str) -> (Ran, Value) {
     let (ran, summary) = failure(stock(name));
     ran.says(&[string(&summary["cause"])]);
-    has_line(
+    assert_has_line(
         string(&summary["cause"]),
         &[
             &location(&format!("async fn {name}(")),
@@ -52,7 +52,7 @@ fn location(code: &str) -> String {
 fn the_first_cause_is_reported_with_its_rank() {
     let (ran, summary) = fails_in("fails_in_one_rank", 1, "invalid digit found in string");
     says(&summary["location"], &[&location("parse()?")]);
-    has_line(&ran.text(), &["1", "about to fail"]);
+    assert_has_line(&ran.text(), &["1", "about to fail"]);
     let waits = list(&summary["nodes"])
         .iter()
         .map(|node| string(&node["barriers"][0]).contains("`all`"));
@@ -62,7 +62,7 @@ fn the_first_cause_is_reported_with_its_rank() {
         "{summary:#}"
     );
     // The ranks that had not finished.
-    has_line(string(&summary["cause"]), &["0", "2"]);
+    assert_has_line(string(&summary["cause"]), &["0", "2"]);
 
     let (ran, summary) = fails_in("panics_in_one_rank", 1, "three are a quorum");
     says(&summary["location"], &[&location("three are a quorum")]);
@@ -71,7 +71,7 @@ fn the_first_cause_is_reported_with_its_rank() {
         &summary["cause"],
         &[&format!("/{}", location("three are a quorum"))],
     );
-    has_line(&ran.text(), &["nodes[1]", "right: 3"]);
+    assert_has_line(&ran.text(), &["nodes[1]", "right: 3"]);
 
     fails_in("aborts_in_one_rank", 0, &Reason::Killed(6).to_string());
     fails_in("exits_in_one_rank", 1, &Reason::Exited(0).to_string());
@@ -85,7 +85,7 @@ fn a_symptom_does_not_replace_the_first_cause() {
         ("aborts_first", &Reason::Killed(6).to_string()),
     ] {
         let (_, summary) = fails_in(name, 0, cause);
-        has_line(
+        assert_has_line(
             string(&summary["cause"]),
             &["nodes[1]", "the connection was lost"],
         );
@@ -96,13 +96,13 @@ fn a_symptom_does_not_replace_the_first_cause() {
 fn a_trap_says_which_ranks_still_run_and_where_they_wait() {
     let (ran, summary) = failure(stock("hangs_in_one_rank"));
     assert_eq!(summary["verdict"], "timed_out");
-    has_line(&ran.text(), &["everywhere::hangs_in_one_rank", "2s"]);
+    assert_has_line(&ran.text(), &["everywhere::hangs_in_one_rank", "2s"]);
     let [finished, blocked, waiting] = list(&summary["nodes"]) else {
         panic!("{summary:#}")
     };
     assert_eq!(finished["calls"], Value::Null);
     for (node, rank) in [(blocked, "1"), (waiting, "2")] {
-        has_line(
+        assert_has_line(
             string(&node["calls"][0]),
             &["suite_ranks::everywhere::hangs_in_one_rank", rank],
         );
@@ -126,11 +126,11 @@ fn hooks_run_around_ranks() {
 #[test]
 fn everywhere_tests_support_barriers_skips_and_expected_panics() {
     let (ran, _) = fails_in("waits_at_the_wrong_barrier", 0, "`left`");
-    has_line(&ran.text(), &["`left`", "100ms"]);
-    has_line(&ran.text(), &["nodes[1]", "`right`"]);
+    assert_has_line(&ran.text(), &["`left`", "100ms"]);
+    assert_has_line(&ran.text(), &["nodes[1]", "`right`"]);
     // This barrier has no time limit.
     let (ran, _) = fails_in("waits_for_one_that_has_passed", 0, "`both`");
-    has_line(&ran.text(), &["`both`", "nodes[1]"]);
+    assert_has_line(&ran.text(), &["`both`", "nodes[1]"]);
     case("skips_in_one_rank").passed().says(&["1 passed"]);
     case("panics_as_expected").passed().says(&["1 passed"]);
     // Libtest prints these two messages.

@@ -12,7 +12,7 @@ use crate::golden;
 use peer::Reason;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::Value;
-use support::runs::{has_line, lines_with};
+use support::runs::{assert_has_line, lines_with};
 use support::suite::{self, executable};
 use support::{Folder, Ran, command, run, says, within, without_harness};
 
@@ -567,7 +567,7 @@ fn on_a_full_disk_the_previous_report_stays_complete() {
         report.to_str().unwrap(),
     ];
     let ran = ran_within("0", &arguments).failed();
-    has_line(
+    assert_has_line(
         &ran.stderr,
         &["--junit", report.to_str().unwrap(), "File too large"],
     );
@@ -579,7 +579,7 @@ fn on_a_full_disk_the_previous_report_stays_complete() {
         ("", 0)
     );
     let ran = ran_within("1", &arguments).failed();
-    has_line(
+    assert_has_line(
         &ran.stderr,
         &["--junit", report.to_str().unwrap(), "File too large"],
     );

@@ -10,7 +10,7 @@ use std::process::Command;
 use peer::Reason;
 use serde_json::Value;
 use support::dumps::location_in;
-use support::runs::{ABANDONED_AFTER, has_line, lines_with};
+use support::runs::{ABANDONED_AFTER, assert_has_line, lines_with};
 use support::suite::executable;
 use support::{Ran, command, run, says, wording};
 
@@ -65,7 +65,7 @@ fn reports(name: &str, verdict: &str, nodes: &[Option<Reason>]) -> [(Ran, Value)
                 .as_ref()
                 .map_or_else(|| "running".to_owned(), Reason::to_string);
             says(&node["state"], &[&state]);
-            has_line(&ran.text(), &[string(&node["name"]), &state]);
+            assert_has_line(&ran.text(), &[string(&node["name"]), &state]);
         }
         (ran, summary)
     })
@@ -227,7 +227,7 @@ fn tests_run_beside_each_other_or_one_after_the_other() {
     for ran in both(&["--ignored", "cases::meets", "--test-threads=1"]) {
         // The first test times out. The second one may pass, since the barrier still counts the
         // first.
-        has_line(&ran.failed().text(), &["cases::meets_one", "3s"]);
+        assert_has_line(&ran.failed().text(), &["cases::meets_one", "3s"]);
     }
 }
 
@@ -268,7 +268,7 @@ fn a_failed_assertion_is_reported_with_its_line_and_all_nodes() {
             ],
         );
         assert!(!running.contains("--peer-node"), "{running}");
-        has_line(&report, &["nodes[1]", "hello from a node: about to fail"]);
+        assert_has_line(&report, &["nodes[1]", "hello from a node: about to fail"]);
     }
 }
 
@@ -331,7 +331,7 @@ fn should_panic_works_with_and_without_a_message() {
     }
     // A time-out is not the expected panic.
     for ran in case("takes_too_long_to_panic") {
-        has_line(
+        assert_has_line(
             &ran.failed().text(),
             &["cases::takes_too_long_to_panic", "300ms"],
         );
@@ -366,7 +366,7 @@ fn a_skip_is_no_failure_even_with_should_panic() {
 #[test]
 fn a_timetrap_is_reported_with_the_nodes_as_they_were() {
     for (ran, summary) in reports("takes_too_long", "timed_out", &[None]) {
-        has_line(
+        assert_has_line(
             string(&summary["cause"]),
             &[&place("async fn takes_too_long("), "3s"],
         );
@@ -379,7 +379,7 @@ fn a_lost_link_fails_the_test_with_a_report() {
     // The other node went down too, but that does not fail the test.
     let nodes = [Some(Reason::Exited(4)), Some(Reason::Exited(5))];
     for (ran, summary) in reports("is_taken_down_by_a_peer", "failed", &nodes) {
-        has_line(
+        assert_has_line(
             string(&summary["cause"]),
             &["cases::is_taken_down_by_a_peer", wording::WENT_DOWN],
         );
@@ -416,8 +416,8 @@ fn a_blocked_thread_is_abandoned_and_cannot_use_nodes() {
     });
     for ran in runs {
         let ran = ran.join().unwrap().failed();
-        has_line(&ran.text(), &["cases::blocks_its_thread", "3s"]);
-        has_line(&ran.text(), &[ABANDONED_AFTER]);
+        assert_has_line(&ran.text(), &["cases::blocks_its_thread", "3s"]);
+        assert_has_line(&ran.text(), &[ABANDONED_AFTER]);
         ran.says(&["1 passed; 1 failed", "abandoned: true; true"]);
     }
 }
@@ -612,12 +612,12 @@ fn an_invalid_variable_is_refused() {
         let reported = format!("{name} is `{value}`; set it to ");
         let ran = run(harness(suite(), &["--exact", "cases::passes"]).env(name, value));
         assert_eq!((ran.code, &*ran.stdout), (Some(2), ""), "{}", ran.text());
-        has_line(&ran.stderr, &[&reported, valid, ", or unset it"]);
+        assert_has_line(&ran.stderr, &[&reported, valid, ", or unset it"]);
         // Under the stock harness, the test that reads the variable fails, even with
         // `should_panic`.
         for test in ["cases::passes", "cases::passes_by_any_panic"] {
             let ran = run(harness(stock(), &["--exact", test]).env(name, value)).failed();
-            has_line(&ran.text(), &[&reported, valid]);
+            assert_has_line(&ran.text(), &[&reported, valid]);
             ran.says(&["0 passed; 1 failed"]);
         }
     }

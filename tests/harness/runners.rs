@@ -5,8 +5,8 @@ mod endings;
 
 use support::dumps::location_in;
 use support::runs::{
-    has_line, interrupted, interrupted_twice, lines_with, own, own_with, says_where_they_were,
-    stock, stock_with,
+    assert_has_line, interrupted, interrupted_twice, lines_with, own, own_with,
+    says_where_they_were, stock, stock_with,
 };
 use support::{Folder, says};
 
@@ -34,7 +34,7 @@ fn under_peer_main_other_tests_finish_and_a_hanging_test_is_named() {
         "test hanging::passes_too ... ok",
     ]);
     for test in ["awaits", "blocks"] {
-        has_line(
+        assert_has_line(
             &ran.stdout,
             &[
                 &format!("test hanging::with_a_limit::{test} ... FAILED"),
@@ -54,7 +54,7 @@ fn a_running_test_says_where_its_nodes_are_when_it_is_asked() {
         stock(&["without_one::awaits"]),
     ] {
         run.hangs(1);
-        run.quit();
+        run.send_sigquit();
         run.says("[peer] hanging::without_one::awaits has been running for ");
         run.says("::hanging::never_answers`");
         run.says("threads that run none of your code: ");
@@ -101,7 +101,7 @@ fn an_interrupt_stops_peer_main_despite_blocked_threads() {
         let end = format!("hanging::ends_block{group}::end_per_group");
         let module = format!("mod {}", end.rsplit("::").nth(1).unwrap());
         let location = location_in("hanging/hanging.rs", &[&module, "fn end_per_group"]);
-        has_line(
+        assert_has_line(
             string(&assert_verdict(&ran, &end, "timed_out")["cause"]),
             &[&end, &location],
         );
@@ -115,7 +115,7 @@ fn an_interrupt_stops_peer_main_despite_blocked_threads() {
         string(&test["stdout"]),
         "hanging::ends_block::two::three::four::end_per_testcase",
     );
-    has_line(
+    assert_has_line(
         report,
         &[
             end,

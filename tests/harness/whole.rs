@@ -5,7 +5,7 @@ use crate::facts::Scenario;
 use crate::golden;
 use peer::Reason;
 use support::run;
-use support::runs::has_line;
+use support::runs::assert_has_line;
 use support::suite::suite;
 
 /// Runs the suite. `chosen` names a hook or a test, and what it does, such as `nested hangs`.
@@ -85,17 +85,17 @@ fn limits_and_skips_hold_under_the_stock_harness_and_under_nextest_too() {
             .passed()
             .says(&["no license here"]);
     }
-    has_line(
+    assert_has_line(
         &run("test hangs", "whole::before_the_group").failed().text(),
         &["2s"],
     );
-    has_line(
+    assert_has_line(
         &run("init_per_suite hangs", "whole::before_the_group")
             .failed()
             .text(),
         &["2s"],
     );
-    has_line(
+    assert_has_line(
         &run("hurries hangs", "whole::group::hurried::hurries")
             .failed()
             .text(),

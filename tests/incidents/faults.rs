@@ -7,7 +7,7 @@ use peer::history::{History, Lists, Registers, Step, Verdict};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
-use support::outcomes::is_crash_under_nemesis;
+use support::outcomes::assert_crash_under_nemesis;
 use support::{DEADLINE, SHORT, driven, run, says, wording};
 
 use crate::servers::sh;
@@ -87,7 +87,7 @@ async fn a_node_that_leaves_must_not_crash() -> peer::Result {
         .faults([leave])
         .run(Duration::ZERO, pending())
         .await;
-    is_crash_under_nemesis(&failure.unwrap_err(), &node, &Reason::Killed(11));
+    assert_crash_under_nemesis(&failure.unwrap_err(), &node, &Reason::Killed(11));
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
 use support::dumps::{bundles, dumping, text};
-use support::outcomes::{faults_in, is_crash_under_nemesis};
+use support::outcomes::{assert_crash_under_nemesis, faults_in};
 use support::{Folder, SHORT, driven, run, says, sum};
 
 use crate::faults::{idle, playing};
@@ -110,7 +110,7 @@ async fn a_crash_is_excused_only_during_a_fault_that_stops_the_node(nodes: Nodes
     let nemesis = playing(&nodes, "custom leave 0 for 1ms\ncustom compact 0 for 1h");
     let nemesis = nemesis.faults([exit("leave", 7).stops_node(), exit("compact", 8)]);
     let failure = nemesis.run(Duration::ZERO, pending()).await.unwrap_err();
-    is_crash_under_nemesis(&failure, &nodes[0], &Reason::Exited(8));
+    assert_crash_under_nemesis(&failure, &nodes[0], &Reason::Exited(8));
     says(
         failure,
         &["if `custom compact` is meant to take its node down"],
@@ -244,7 +244,7 @@ async fn a_crash_of_the_process_that_rejoins_is_not_excused(nodes: Nodes) {
         .faults([leave])
         .run(Duration::ZERO, pending())
         .await;
-    is_crash_under_nemesis(&failure.unwrap_err(), &nodes[0], &Reason::Exited(101));
+    assert_crash_under_nemesis(&failure.unwrap_err(), &nodes[0], &Reason::Exited(101));
 }
 
 #[peer_test]

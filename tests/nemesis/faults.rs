@@ -6,7 +6,7 @@ use std::future::{pending, ready};
 use peer::history::{History, Registers};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use support::outcomes::is_stall;
+use support::outcomes::assert_stall;
 use support::{DEADLINE, SHORT, kill_yourself, says, sum, wording};
 
 pub(crate) fn playing<'a>(nodes: &[Peer], lines: &str) -> Nemesis<'a> {
@@ -142,7 +142,7 @@ async fn a_cluster_that_does_not_recover_fails(nodes: Nodes) {
     });
     let nemesis = playing(&nodes, "kill 0 for 1ms").recovery(Duration::from_secs(2));
     let failure = nemesis.run(Duration::ZERO, workload).await.unwrap_err();
-    is_stall(
+    assert_stall(
         &failure,
         &[
             wording::NO_SUCCESS,
@@ -163,7 +163,7 @@ async fn without_progress_faults_follow_each_other_and_only_the_end_needs_a_succ
     let nemesis = playing(&nodes, "pause 0 for 1ms\nkill 0 for 2ms")
         .progress(0)
         .recovery(SHORT);
-    is_stall(
+    assert_stall(
         &nemesis.run(Duration::ZERO, workload).await.unwrap_err(),
         &["no quorum", "`kill 0 for 2ms`"],
     );

@@ -8,7 +8,7 @@ use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
 use support::dumps::{bundles, dumping, text};
-use support::outcomes::{faults_in, is_crash_under_nemesis};
+use support::outcomes::{assert_crash_under_nemesis, faults_in};
 use support::{Folder, driven, run, says, sum};
 
 use crate::faults::{playing, server};
@@ -126,7 +126,7 @@ async fn a_later_crash_names_the_damage() -> peer::Result {
     );
     let nemesis = playing(&nodes, "truncate 1 data 0 for 1ms\ncustom read 0 for 1h").faults([read]);
     let failure = nemesis.run(Duration::ZERO, pending()).await.unwrap_err();
-    is_crash_under_nemesis(&failure, &nodes[0], &Reason::Killed(9));
+    assert_crash_under_nemesis(&failure, &nodes[0], &Reason::Killed(9));
     says(
         failure,
         &[

@@ -8,7 +8,7 @@ use peer::history::{History, Registers};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
-use support::outcomes::{ANY, is_stall, lines_like};
+use support::outcomes::{ANY, assert_stall, lines_like};
 use support::{SHORT, driven, run, says, sum};
 use tokio::sync::Notify;
 
@@ -144,7 +144,7 @@ async fn a_role_that_stays_vacant_after_an_overlap_fails(nodes: Nodes) {
         .run(Duration::ZERO, pending())
         .await
         .unwrap_err();
-    is_stall(&failure, &["`leader`", "`pause 0 for 9ms`"]);
+    assert_stall(&failure, &["`leader`", "`pause 0 for 9ms`"]);
 }
 
 #[peer_test(nodes = 1)]
@@ -170,7 +170,7 @@ async fn clients_need_to_succeed_only_after_all_faults_have_ended(nodes: Nodes) 
         .faults([idle("long")])
         .recovery(Duration::from_secs(2));
     let failure = nemesis.run(Duration::ZERO, workload).await.unwrap_err();
-    is_stall(
+    assert_stall(
         &failure,
         &[
             "`custom long 0 for 9ms`",

@@ -5,7 +5,7 @@ use std::future::{pending, ready};
 
 use peer::history::{History, Model, Registers};
 use peer::prelude::*;
-use support::outcomes::is_stall;
+use support::outcomes::assert_stall;
 use support::{SHORT, driven, run, says, until};
 
 use crate::faults::playing;
@@ -60,7 +60,7 @@ async fn a_stall_checks_the_history(nodes: Nodes) {
         .role("leader", || ready(None::<Peer>))
         .recovery(SHORT);
     let failure = nemesis.run(Duration::ZERO, pending()).await.unwrap_err();
-    is_stall(
+    assert_stall(
         &failure,
         &[
             "`leader`",
@@ -96,7 +96,7 @@ async fn a_stall_is_reported_although_the_model_hangs(nodes: Nodes) {
     let nemesis = playing(&nodes, "kill leader for 1ms")
         .role("leader", || ready(None::<Peer>))
         .recovery(SHORT);
-    is_stall(
+    assert_stall(
         &nemesis.run(Duration::ZERO, pending()).await.unwrap_err(),
         &["`leader`"],
     );

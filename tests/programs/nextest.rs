@@ -9,8 +9,8 @@ use support::budget::{fill_the_budget, most_nodes_of};
 use support::dumps::{BOTH, bundles, dumping, location, location_in, text};
 use support::installed::installed_by;
 use support::runs::{
-    Run, has_line, interrupted, interrupted_twice, lines_with, mentions, says_where_they_were,
-    start,
+    Run, assert_has_line, interrupted, interrupted_twice, lines_with, mentions,
+    says_where_they_were, start,
 };
 use support::suite::{cargo, executable};
 use support::{Folder, run, says};
@@ -371,7 +371,7 @@ async fn under_nextest_a_skip_shows_its_reason_and_fails_on_request() {
     );
     let ran = run(nextest.env("PEER_FAIL_ON_SKIP", "1"));
     ran.says(&["0 passed, 2 failed"]);
-    has_line(&ran.text(), &["PEER_FAIL_ON_SKIP", why]);
+    assert_has_line(&ran.text(), &["PEER_FAIL_ON_SKIP", why]);
 }
 
 #[peer_test(timetrap = "off")]
@@ -419,5 +419,5 @@ async fn under_nextest_a_passing_test_shows_its_caveats() {
         &["verdicts", "it"],
     ));
     ran.says(&["2 passed", "was killed with SIGKILL"]);
-    has_line(&ran.text(), &["caveats::histories", "history.check()"]);
+    assert_has_line(&ran.text(), &["caveats::histories", "history.check()"]);
 }

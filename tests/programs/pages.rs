@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use support::browser::{Browser, edit};
 use support::dumps::{BOTH, bundles, dumping, remove_kept, text};
 use support::installed::installed;
-use support::runs::has_line;
+use support::runs::assert_has_line;
 use support::suite::suite;
 use support::{Folder, run, says};
 
@@ -204,7 +204,7 @@ async fn the_pages_fold_warnings_and_group_equal_causes() {
         index["grouped"],
         json!(["pages::driven_storm_1", "pages::driven_storm_3"])
     );
-    has_line(
+    assert_has_line(
         &index["details"].to_string(),
         &["`nodes[0]` warned", "9 times", "was refused"],
     );

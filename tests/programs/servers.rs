@@ -19,7 +19,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use support::installed::installed;
-use support::runs::nothing_is_left;
+use support::runs::wait_until_nothing_is_left;
 use support::{Ran, within};
 
 /// Like `peer::servers::postgres`, but ignores the test if PostgreSQL is missing.
@@ -44,7 +44,9 @@ fn directory(files: &[(&str, &str)]) -> PathBuf {
 fn whole_run(command: &mut Command) -> Ran {
     let mark = peer::random_name("servers");
     let ran = support::run(command.env("MARK", &mark));
-    within("the end of the run", move || nothing_is_left(&mark));
+    within("the end of the run", move || {
+        wait_until_nothing_is_left(&mark)
+    });
     ran
 }
 

@@ -39,10 +39,10 @@ mod state;
 mod tests;
 mod versions;
 
-pub use account::Account;
-pub use content::{Content, PAGE, PAGE_BYTES};
+pub use account::CrashDescription;
+pub use content::{FileContent, PAGE_BYTES, PAGE_SIZE};
 pub use recipe::Recipe;
 pub use recording::{CrashPoint, Recording, SyncCall};
 pub use snapshot::{Loss, Snapshot};
-pub use state::{Attributes, DiskState, Kind};
-pub use versions::{Reshaping, Version, Versions};
+pub use state::{DiskState, FileAttributes, FileKind};
+pub use versions::{FileVersion, FileVersions, Reshaping};

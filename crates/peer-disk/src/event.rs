@@ -7,16 +7,16 @@ use std::sync::Arc;
 use peer_report::facts::disk::sync_fault::SyncFault;
 
 /// Receives the events of one disk, on the thread of that disk.
-pub type Observer = Box<dyn FnMut(Event) + Send>;
+pub type Observer = Box<dyn FnMut(DiskEvent) + Send>;
 
-/// A callback that follows the syncs of a disk. The thread of the disk calls it at both [`Moment`]s
+/// A callback that follows the syncs of a disk. The thread of the disk calls it at both [`SyncMoment`]s
 /// of each sync, with the relative path of the synced file, until it returns false. To make the
 /// sync wait at that moment, the callback keeps a clone of the [`SyncHold`].
-pub type SyncFollower = Box<dyn FnMut(&Path, Moment, &Arc<SyncHold>) -> bool + Send>;
+pub type SyncFollower = Box<dyn FnMut(&Path, SyncMoment, &Arc<SyncHold>) -> bool + Send>;
 
 /// A point in the course of a sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Moment {
+pub enum SyncMoment {
     /// The sync has begun, and has saved nothing yet.
     Before,
     /// The sync has saved its data, and has not returned yet.
@@ -43,11 +43,11 @@ impl Drop for SyncHold {
 
 /// Something that has happened to a disk.
 #[derive(Debug)]
-pub enum Event {
+pub enum DiskEvent {
     /// This fault now applies to syncs, in place of any earlier one. `None` ends the fault.
     SyncFault(Option<SyncFault>),
     /// The fault has affected a sync.
-    MetSync,
+    SyncAffected,
     /// The disk has become full, or is no longer full.
     Full(bool),
     /// The full disk has refused a write.

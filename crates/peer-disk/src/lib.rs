@@ -23,7 +23,7 @@ mod os;
 #[cfg(linux_backend)]
 mod simulated;
 
-pub use event::{Event, Moment, Observer, SyncFollower, SyncHold};
+pub use event::{DiskEvent, Observer, SyncFollower, SyncHold, SyncMoment};
 #[cfg(not(linux_backend))]
 pub use none::Device;
 #[cfg(linux_backend)]

@@ -40,7 +40,7 @@ impl Device {
 
     pub fn cancel_recording(&self) {}
 
-    pub async fn record(&self, _log: std::fs::File) -> io::Result<()> {
+    pub async fn begin_recording(&self, _log: std::fs::File) -> io::Result<()> {
         match self.0 {}
     }
 
@@ -48,15 +48,15 @@ impl Device {
         match self.0 {}
     }
 
-    pub async fn excuse_move(&self) -> io::Result<()> {
+    pub async fn ignore_directory_rename(&self) -> io::Result<()> {
         match self.0 {}
     }
 
-    pub async fn tear(&self, _seed: u64) -> io::Result<()> {
+    pub async fn set_tear_seed(&self, _seed: u64) -> io::Result<()> {
         match self.0 {}
     }
 
-    pub async fn step(&self) -> Option<PathBuf> {
+    pub async fn complete_held_sync(&self) -> Option<PathBuf> {
         match self.0 {}
     }
 
@@ -84,7 +84,7 @@ impl Device {
         match self.0 {}
     }
 
-    pub async fn held(&self) -> Option<PathBuf> {
+    pub async fn wait_for_held_sync(&self) -> Option<PathBuf> {
         match self.0 {}
     }
 }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::display::format_for_error;
-use super::reader::{Problem, Reader};
+use super::reader::{DecodeError, Reader};
 
 /// The error returned when a value cannot be converted to an Erlang term, or a term cannot be
 /// converted to the requested type.
@@ -68,8 +68,8 @@ impl serde::de::Error for InvalidTerm {
     }
 }
 
-impl From<Problem> for InvalidTerm {
-    fn from(problem: Problem) -> Self {
+impl From<DecodeError> for InvalidTerm {
+    fn from(problem: DecodeError) -> Self {
         Self::new(problem)
     }
 }

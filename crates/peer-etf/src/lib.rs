@@ -47,7 +47,7 @@ pub mod writer;
 pub use error::InvalidTerm;
 pub use value::{Atom, Charlist, NoneAsNil, Pairs, Pid, Reference, Term};
 
-use reader::{MAX_ATOM_LENGTH, MAX_VALUE_DEPTH, Problem, Reader, Token};
+use reader::{DecodeError, MAX_ATOM_LENGTH, MAX_VALUE_DEPTH, Reader, Token};
 
 /// The maximum size of a compressed term after decompression, in bytes.
 const MAX_DECOMPRESSED_SIZE: usize = 64 << 20;
@@ -154,7 +154,7 @@ fn unpack(bytes: &[u8]) -> Result<Cow<'_, [u8]>, InvalidTerm> {
 
 /// Decompresses a term, which is given as its uncompressed length followed by zlib data.
 fn decompress(bytes: &[u8]) -> Result<Vec<u8>, InvalidTerm> {
-    let (length, compressed) = bytes.split_first_chunk().ok_or(Problem::Short)?;
+    let (length, compressed) = bytes.split_first_chunk().ok_or(DecodeError::Short)?;
     let length = u32::from_be_bytes(*length) as usize;
     if length > MAX_DECOMPRESSED_SIZE {
         return Err(InvalidTerm::new(format_args!(
@@ -221,7 +221,7 @@ pub fn append_arguments<T: Serialize + ?Sized>(
 }
 
 /// Returns an error message if `name` is too long for an atom.
-pub fn too_long(name: &str) -> Option<String> {
+pub fn atom_length_error(name: &str) -> Option<String> {
     let length = name.chars().count();
     (length > MAX_ATOM_LENGTH)
         .then(|| format!("a name has {length} characters, and Erlang allows {MAX_ATOM_LENGTH}"))
@@ -229,7 +229,7 @@ pub fn too_long(name: &str) -> Option<String> {
 
 /// Returns the atom name of a module. An Elixir module name gets the prefix `Elixir.`, which Elixir
 /// users do not write.
-pub fn module(name: &str) -> Cow<'_, str> {
+pub fn module_atom_name(name: &str) -> Cow<'_, str> {
     let is_elixir_alias = name.starts_with(char::is_uppercase)
         && !name.starts_with("Elixir.")
         && name

@@ -14,7 +14,7 @@ use super::reader::Reader;
 
 /// What an Erlang process asks its group leader to print.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Printed<'a> {
+pub enum PrintRequest<'a> {
     /// The text to print, as an encoded term.
     Text(&'a [u8]),
     /// The text to print is the result of this function call. The receiver of the request must make
@@ -29,9 +29,9 @@ pub enum Printed<'a> {
     },
 }
 
-impl<'a> Printed<'a> {
+impl<'a> PrintRequest<'a> {
     /// Parses an encoded I/O request. Returns `None` if it is not a `put_chars` request.
-    pub fn of(request: &'a [u8]) -> Option<Self> {
+    pub fn parse(request: &'a [u8]) -> Option<Self> {
         let mut parts = Reader::new(request);
         let count = parts.tuple().ok()?;
         if parts.atom().ok()? != "put_chars" {

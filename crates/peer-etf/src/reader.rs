@@ -33,7 +33,7 @@ const REFERENCE_NUMBER_SIZE: usize = 4;
 
 /// The reason why some bytes cannot be decoded as a term.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Problem {
+pub enum DecodeError {
     /// The input is truncated.
     #[error("the input ends in the middle of a term")]
     Short,
@@ -159,7 +159,7 @@ impl<'a> Reader<'a> {
 
     /// Creates a reader after checking that `bytes` is exactly one term, nested at most
     /// `max_depth` levels deep.
-    pub(super) fn validated(bytes: &'a [u8], max_depth: usize) -> Result<Self, Problem> {
+    pub(super) fn validated(bytes: &'a [u8], max_depth: usize) -> Result<Self, DecodeError> {
         let mut reader = Self::new(bytes);
         reader.skip_with_depth_limit(max_depth)?;
         reader.end()?;
@@ -172,53 +172,53 @@ impl<'a> Reader<'a> {
     }
 
     /// Fails if bytes are left.
-    pub fn end(&self) -> Result<(), Problem> {
+    pub fn end(&self) -> Result<(), DecodeError> {
         if self.0.is_empty() {
             Ok(())
         } else {
-            Err(Problem::Rest(self.0.len()))
+            Err(DecodeError::Rest(self.0.len()))
         }
     }
 
-    fn take(&mut self, length: usize) -> Result<&'a [u8], Problem> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(Problem::Short)?;
+    fn take(&mut self, length: usize) -> Result<&'a [u8], DecodeError> {
+        let (taken, rest) = self.0.split_at_checked(length).ok_or(DecodeError::Short)?;
         self.0 = rest;
         Ok(taken)
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], Problem> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or(Problem::Short)?;
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
+        let (taken, rest) = self.0.split_first_chunk().ok_or(DecodeError::Short)?;
         self.0 = rest;
         Ok(*taken)
     }
 
-    fn u8(&mut self) -> Result<u8, Problem> {
+    fn u8(&mut self) -> Result<u8, DecodeError> {
         self.array().map(|[byte]| byte)
     }
 
-    fn u32(&mut self) -> Result<u32, Problem> {
+    fn u32(&mut self) -> Result<u32, DecodeError> {
         self.array().map(u32::from_be_bytes)
     }
 
-    fn u8_length(&mut self) -> Result<usize, Problem> {
+    fn u8_length(&mut self) -> Result<usize, DecodeError> {
         self.u8().map(usize::from)
     }
 
-    fn u16_length(&mut self) -> Result<usize, Problem> {
+    fn u16_length(&mut self) -> Result<usize, DecodeError> {
         self.array().map(|bytes| u16::from_be_bytes(bytes).into())
     }
 
-    fn u32_length(&mut self) -> Result<usize, Problem> {
+    fn u32_length(&mut self) -> Result<usize, DecodeError> {
         Ok(self.u32()? as usize)
     }
 
     /// Checks that the remaining input is long enough for `count` elements of at least `min_size`
     /// bytes each.
-    fn check_room(&self, count: usize, min_size: usize) -> Result<(), Problem> {
+    fn check_room(&self, count: usize, min_size: usize) -> Result<(), DecodeError> {
         if count.saturating_mul(min_size) <= self.0.len() {
             Ok(())
         } else {
-            Err(Problem::Short)
+            Err(DecodeError::Short)
         }
     }
 
@@ -228,12 +228,12 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads an atom, and returns its name. Fails for any other term.
-    pub fn atom(&mut self) -> Result<Cow<'a, str>, Problem> {
+    pub fn atom(&mut self) -> Result<Cow<'a, str>, DecodeError> {
         let tag = self.u8()?;
         let length = match tag {
             tag::SMALL_ATOM_UTF8 | tag::SMALL_ATOM => self.u8_length()?,
             tag::ATOM_UTF8 | tag::ATOM => self.u16_length()?,
-            _ => return Err(Problem::Other("an atom")),
+            _ => return Err(DecodeError::Other("an atom")),
         };
         let name = self.take(length)?;
         let name = match tag {
@@ -241,14 +241,14 @@ impl<'a> Reader<'a> {
             tag::SMALL_ATOM | tag::ATOM if !name.is_ascii() => {
                 name.iter().map(|byte| char::from(*byte)).collect()
             }
-            _ => Cow::Borrowed(std::str::from_utf8(name).map_err(|_| Problem::Atom)?),
+            _ => Cow::Borrowed(std::str::from_utf8(name).map_err(|_| DecodeError::Atom)?),
         };
 
         // A name has no more characters than bytes, so most names need not be counted.
         let is_too_long =
             name.len() > MAX_ATOM_LENGTH && name.chars().nth(MAX_ATOM_LENGTH).is_some();
         if is_too_long {
-            Err(Problem::Atom)
+            Err(DecodeError::Atom)
         } else {
             Ok(name)
         }
@@ -259,7 +259,7 @@ impl<'a> Reader<'a> {
         clippy::should_implement_trait,
         reason = "the end of the input is an error here, unlike in an iterator"
     )]
-    pub fn next(&mut self) -> Result<Token<'a>, Problem> {
+    pub fn next(&mut self) -> Result<Token<'a>, DecodeError> {
         let start = self.0;
         let tag = self.u8()?;
 
@@ -347,18 +347,21 @@ impl<'a> Reader<'a> {
             }
             tag::NEW_FUNCTION => {
                 // The length includes the four bytes of the length field itself.
-                let length = self.u32_length()?.checked_sub(4).ok_or(Problem::Short)?;
+                let length = self
+                    .u32_length()?
+                    .checked_sub(4)
+                    .ok_or(DecodeError::Short)?;
                 self.take(length)?;
                 Token::Function(self.bytes_since(start))
             }
-            other => return Err(Problem::Tag(other)),
+            other => return Err(DecodeError::Tag(other)),
         };
         Ok(token)
     }
 
     /// Reads the sign and the digits of a big integer. Returns `Token::Integer` if the value fits
     /// in an `i64`, and `Token::Big` otherwise.
-    fn read_big_integer(&mut self, digit_count: usize) -> Result<Token<'a>, Problem> {
+    fn read_big_integer(&mut self, digit_count: usize) -> Result<Token<'a>, DecodeError> {
         let is_negative = self.u8()? != 0;
         let digits = big_integer::significant_digits(self.take(digit_count)?);
 
@@ -373,15 +376,15 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn read_text_float(&mut self) -> Result<f64, Problem> {
+    fn read_text_float(&mut self) -> Result<f64, DecodeError> {
         let padded = self.take(TEXT_FLOAT_SIZE)?;
         let text = padded.split(|byte| *byte == 0).next().unwrap_or_default();
-        let text = std::str::from_utf8(text).map_err(|_| Problem::Float)?;
-        text.trim().parse().map_err(|_| Problem::Float)
+        let text = std::str::from_utf8(text).map_err(|_| DecodeError::Float)?;
+        text.trim().parse().map_err(|_| DecodeError::Float)
     }
 
     /// Reads a bitstring. Returns `Token::Binary` if it consists of whole bytes.
-    fn read_bitstring(&mut self) -> Result<Token<'a>, Problem> {
+    fn read_bitstring(&mut self) -> Result<Token<'a>, DecodeError> {
         let length = self.u32_length()?;
         let bits_in_last_byte = self.u8()?;
         let bytes = self.take(length)?;
@@ -390,12 +393,12 @@ impl<'a> Reader<'a> {
             0 if bytes.is_empty() => Ok(Token::Binary(bytes)),
             8 if !bytes.is_empty() => Ok(Token::Binary(bytes)),
             1..8 if !bytes.is_empty() => Ok(Token::Bits(bytes, bits_in_last_byte)),
-            _ => Err(Problem::Bits),
+            _ => Err(DecodeError::Bits),
         }
     }
 
     /// Reads a native record up to the value of its first field.
-    fn read_record_header(&mut self) -> Result<Token<'a>, Problem> {
+    fn read_record_header(&mut self) -> Result<Token<'a>, DecodeError> {
         let fields = self.u32_length()?;
         let flags = self.u8()?;
         // A field needs at least two bytes for its name, and one for its value.
@@ -416,20 +419,20 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads the creation number of a node. The oldest formats have only one byte for it.
-    fn read_creation(&mut self, tag: u8) -> Result<u32, Problem> {
+    fn read_creation(&mut self, tag: u8) -> Result<u32, DecodeError> {
         match tag {
             tag::PID | tag::PORT | tag::REFERENCE | tag::NEW_REFERENCE => self.u8().map(u32::from),
             _ => self.u32(),
         }
     }
 
-    fn skip_exported_function(&mut self) -> Result<(), Problem> {
+    fn skip_exported_function(&mut self) -> Result<(), DecodeError> {
         let _module = self.atom()?;
         let _function = self.atom()?;
 
         let arity_tag = self.u8()?;
         if arity_tag != tag::SMALL_INTEGER {
-            return Err(Problem::Other("a function"));
+            return Err(DecodeError::Other("a function"));
         }
         let _arity = self.u8()?;
         Ok(())
@@ -453,7 +456,7 @@ impl<'a> Reader<'a> {
 
     /// Reads the characters of the next term, if it is an atom, a UTF-8 binary or a string.
     /// Otherwise returns `None`, and may leave the reader in the middle of that term.
-    pub(super) fn text(&mut self) -> Result<Option<Cow<'a, str>>, Problem> {
+    pub(super) fn text(&mut self) -> Result<Option<Cow<'a, str>>, DecodeError> {
         Ok(match self.next()? {
             Token::Atom(text) => Some(text),
             Token::Binary(bytes) => std::str::from_utf8(bytes).ok().map(Cow::Borrowed),
@@ -466,7 +469,7 @@ impl<'a> Reader<'a> {
 
     /// Reads the items and the tail of a list. Returns `None` unless it is a proper list of
     /// characters.
-    fn read_list_of_characters(&mut self, items: usize) -> Result<Option<String>, Problem> {
+    fn read_list_of_characters(&mut self, items: usize) -> Result<Option<String>, DecodeError> {
         let mut text = String::new();
         for _ in 0..items {
             match self.take_small_integer().and_then(char_from_code) {
@@ -480,7 +483,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Skips one whole term of any depth, and returns its bytes.
-    pub fn skip(&mut self) -> Result<&'a [u8], Problem> {
+    pub fn skip(&mut self) -> Result<&'a [u8], DecodeError> {
         let start = self.0;
         let mut unread_terms = 1;
         while unread_terms > 0 {
@@ -491,7 +494,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Skips one token, and returns the number of its parts.
-    fn skip_token(&mut self) -> Result<usize, Problem> {
+    fn skip_token(&mut self) -> Result<usize, DecodeError> {
         match self.take_small_integer() {
             Some(_) => Ok(0),
             None => Ok(self.next()?.part_count()),
@@ -499,7 +502,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Skips one whole term. Fails if it is nested more than `max_depth` levels deep.
-    fn skip_with_depth_limit(&mut self, max_depth: usize) -> Result<(), Problem> {
+    fn skip_with_depth_limit(&mut self, max_depth: usize) -> Result<(), DecodeError> {
         // For each container that has begun, outermost first: the number of its unread parts.
         let mut open_containers = vec![self.next()?.part_count()];
 
@@ -513,7 +516,7 @@ impl<'a> Reader<'a> {
             let parts = self.skip_token()?;
             if parts > 0 {
                 if open_containers.len() >= max_depth {
-                    return Err(Problem::Deep(max_depth));
+                    return Err(DecodeError::Deep(max_depth));
                 }
                 open_containers.push(parts);
             }
@@ -523,7 +526,7 @@ impl<'a> Reader<'a> {
 
     /// Searches the maps in the remaining terms for a duplicate key, and returns the first one
     /// found. Keys are compared by their encoding.
-    pub(super) fn find_duplicate_key(mut self) -> Result<Option<&'a [u8]>, Problem> {
+    pub(super) fn find_duplicate_key(mut self) -> Result<Option<&'a [u8]>, DecodeError> {
         let mut keys = Vec::new();
         while !self.0.is_empty() {
             let integer = self.take_small_integer();
@@ -551,15 +554,15 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads the header of a tuple, and returns the number of items. Fails for any other term.
-    pub fn tuple(&mut self) -> Result<usize, Problem> {
+    pub fn tuple(&mut self) -> Result<usize, DecodeError> {
         match self.next()? {
             Token::Tuple(items) => Ok(items),
-            _ => Err(Problem::Other("a tuple")),
+            _ => Err(DecodeError::Other("a tuple")),
         }
     }
 
     /// Reads an integer that fits in a `u64`. Fails for any other term.
-    pub fn unsigned(&mut self) -> Result<u64, Problem> {
+    pub fn unsigned(&mut self) -> Result<u64, DecodeError> {
         let number = match self.next()? {
             Token::Integer(number) => u64::try_from(number).ok(),
             Token::Big {
@@ -568,16 +571,16 @@ impl<'a> Reader<'a> {
             } => big_integer::to_u128(digits).and_then(|number| number.try_into().ok()),
             _ => None,
         };
-        number.ok_or(Problem::Other("a number of 64 bits"))
+        number.ok_or(DecodeError::Other("a number of 64 bits"))
     }
 }
 
 /// Fails unless the float is finite, because Erlang has no other floats.
-fn float_token(float: f64) -> Result<Token<'static>, Problem> {
+fn float_token(float: f64) -> Result<Token<'static>, DecodeError> {
     if float.is_finite() {
         Ok(Token::Float(float))
     } else {
-        Err(Problem::Float)
+        Err(DecodeError::Float)
     }
 }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
-use super::reader::{MAX_TERM_DEPTH, MAX_VALUE_DEPTH, Problem};
+use super::reader::{DecodeError, MAX_TERM_DEPTH, MAX_VALUE_DEPTH};
 use super::{Atom, Charlist, InvalidTerm, Pairs, Pid, Reference, Term, tag};
 
 mod hostile;
@@ -476,7 +476,7 @@ fn an_error_names_the_field_and_shows_the_term() {
     assert_eq!(error, r#"field `<<"a">>`: NaN is not a valid Erlang float"#);
     assert_eq!(
         Term::new(&Term::Float(f64::NAN)).unwrap_err().to_string(),
-        Problem::Float.to_string()
+        DecodeError::Float.to_string()
     );
     let long = Atom::new("é".repeat(256));
     assert_eq!(
@@ -485,7 +485,7 @@ fn an_error_names_the_field_and_shows_the_term() {
     );
     assert_eq!(
         Term::new(&Term::Atom(long)).unwrap_err().to_string(),
-        Problem::Atom.to_string()
+        DecodeError::Atom.to_string()
     );
     assert_round_trip(
         Atom::new("é".repeat(255)),

@@ -7,7 +7,7 @@ use serde::de::Visitor;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::mapping::TERM;
-use super::reader::{MAX_TERM_DEPTH, Problem, Reader, Token};
+use super::reader::{DecodeError, MAX_TERM_DEPTH, Reader, Token};
 use super::writer;
 
 /// An atom: the name of a constant, such as `ok`.
@@ -259,11 +259,11 @@ impl Eq for Term {}
 impl Term {
     /// Decodes one term that has no version byte.
     #[doc(hidden)]
-    pub fn decode(bytes: &[u8]) -> Result<Self, Problem> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         Self::read(&mut Reader::validated(bytes, MAX_TERM_DEPTH)?)
     }
 
-    fn read_items(reader: &mut Reader<'_>, items: usize) -> Result<Vec<Self>, Problem> {
+    fn read_items(reader: &mut Reader<'_>, items: usize) -> Result<Vec<Self>, DecodeError> {
         let mut terms = Vec::with_capacity(items);
         for _ in 0..items {
             terms.push(Self::read(reader)?);
@@ -277,7 +277,7 @@ impl Term {
         field_count: usize,
         is_exported: bool,
         names: &[u8],
-    ) -> Result<Self, Problem> {
+    ) -> Result<Self, DecodeError> {
         let mut names = Reader::new(names);
         let mut next_name = || names.atom().map(|name| Atom::new(name.into_owned()));
         let module = next_name()?;
@@ -298,7 +298,7 @@ impl Term {
 
     /// Reads one term. The reader must come from [`Reader::validated`], which bounds the recursion
     /// depth and the memory use.
-    fn read(reader: &mut Reader<'_>) -> Result<Self, Problem> {
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         if let Some(number) = reader.take_small_integer() {
             return Ok(Self::Integer(number));
         }

@@ -85,7 +85,7 @@ impl DiskDevice for SimulatedDisk {
     fn apply_command(&self, command: DiskCommand) -> FaultFuture<'_, io::Result<()>> {
         match command {
             DiskCommand::Inject(fault) => Box::pin(self.0.inject(fault)),
-            DiskCommand::Tear(seed) => Box::pin(self.0.tear(seed)),
+            DiskCommand::Tear(seed) => Box::pin(self.0.set_tear_seed(seed)),
             DiskCommand::Fill => Box::pin(self.0.fill()),
             DiskCommand::Heal => Box::pin(self.0.heal()),
             DiskCommand::HealIo => Box::pin(self.0.heal_io()),
@@ -94,11 +94,11 @@ impl DiskDevice for SimulatedDisk {
     }
 
     fn wait_for_held_sync(&self) -> FaultFuture<'_, Option<PathBuf>> {
-        Box::pin(self.0.held())
+        Box::pin(self.0.wait_for_held_sync())
     }
 
     fn complete_held_sync(&self) -> FaultFuture<'_, Option<PathBuf>> {
-        Box::pin(self.0.step())
+        Box::pin(self.0.complete_held_sync())
     }
 
     fn cut_power(&self) {

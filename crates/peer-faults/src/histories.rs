@@ -10,11 +10,11 @@ use peer_report::problem::Problem;
 use peer_report::report::{Attempt, InvalidHistory};
 use peer_runtime::scope::BundleAttachment;
 
-use crate::history::{Recording, violation};
+use crate::history::{AnyHistory, find_violation};
 
 /// Adds the files, the verdict and the timeline of each history. Also checks the histories that the
 /// test did not check before it failed, unless the test was interrupted.
-pub(super) fn add_to_outcome(outcome: &mut AttemptOutcome, histories: &[Arc<dyn Recording>]) {
+pub(super) fn add_to_outcome(outcome: &mut AttemptOutcome, histories: &[Arc<dyn AnyHistory>]) {
     let innermost_problem = outcome.attempt.problem.as_ref().map(Problem::innermost);
     let is_interrupted = matches!(innermost_problem, Some(Problem::Interrupted));
 
@@ -38,7 +38,7 @@ pub(super) fn add_to_outcome(outcome: &mut AttemptOutcome, histories: &[Arc<dyn 
 }
 
 /// Attaches the history as text, and in the format that `History::load` reads.
-fn attach_files(outcome: &mut AttemptOutcome, name: &str, history: &dyn Recording) {
+fn attach_files(outcome: &mut AttemptOutcome, name: &str, history: &dyn AnyHistory) {
     let attachments = &mut outcome.bundle_contents.attachments;
     attachments.push(BundleAttachment {
         name: format!("{name}.txt"),
@@ -58,7 +58,7 @@ fn attach_files(outcome: &mut AttemptOutcome, name: &str, history: &dyn Recordin
 }
 
 /// Checks a history that has unchecked operations, unless an earlier check has found it invalid.
-fn check_if_unchecked(attempt: &mut Attempt, name: &str, history: &Arc<dyn Recording>) {
+fn check_if_unchecked(attempt: &mut Attempt, name: &str, history: &Arc<dyn AnyHistory>) {
     let is_known_invalid = history
         .checked()
         .is_some_and(|checked| checked.violation.is_some());
@@ -66,10 +66,10 @@ fn check_if_unchecked(attempt: &mut Attempt, name: &str, history: &Arc<dyn Recor
         return;
     }
 
-    if let Some(why) = threads::block_on(violation(Arc::clone(history))) {
+    if let Some(why) = threads::block_on(find_violation(Arc::clone(history))) {
         attempt.invalid_histories.push(InvalidHistory {
             file: format!("{name}.txt"),
-            why,
+            explanation: why,
         });
     }
 }

@@ -44,13 +44,13 @@ mod workload;
 
 pub use client::{Client, Invocation};
 pub use handle::History;
-pub(crate) use handle::observe;
-pub(crate) use log::{HistoryOwner, Manner};
+pub(crate) use handle::install_observer;
+pub(crate) use log::{ClientTiming, HistoryOwner};
 pub use peer_history::{
     Checker, Counterexample, Custom, Isolation, KeyValue, KeyValueInput, Lists, Log, LogInput,
     LogOutput, Model, Operation, Outcome, RegisterInput, RegisterOutput, Registers, Set, SetInput,
     Step, Verdict,
 };
-pub(crate) use recording::{Changes, Recording, violation};
+pub(crate) use recording::{AnyHistory, ChangeCounts, find_violation};
 pub use request_error::RequestError;
 pub use workload::Workload;

@@ -35,10 +35,10 @@ mod words;
 
 pub use builder::Nemesis;
 pub(crate) use drawing::guide::Guide;
-pub(crate) use drawing::round_events::Sightings;
+pub(crate) use drawing::round_events::RoundEvents;
 pub use fault::Fault;
 pub(crate) use injection::Injection;
 pub(crate) use schedule::Schedule;
-pub(crate) use settings::{PLAYED_FILE, SCHEDULE_FILE, SHRINK, shrink_limit};
-pub(crate) use trial::{Fitness, Hunt, Plan, Trial, watch_histories};
-pub(crate) use untested::{Effects, Untested};
+pub(crate) use settings::{DEFAULT_SHRINK_TIME, PLAYED_FILE, SCHEDULE_FILE, shrink_limit};
+pub(crate) use trial::{CampaignEligibility, CampaignRound, Plan, Trial, watch_histories};
+pub(crate) use untested::{RoundEffects, UntestedFaults};

@@ -19,7 +19,7 @@ const VERSION_UNIT: u64 = 1_000_000_000_000_000;
 
 /// The version of a seed, which selects a way of drawing a schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Drawing {
+pub(crate) enum SeedVersion {
     /// Version 1: the default faults ignore the roles.
     WithoutRoles,
     /// Version 2: the default faults include some on each role.
@@ -35,8 +35,8 @@ pub(crate) enum Drawing {
     Combined,
 }
 
-impl Drawing {
-    pub(crate) fn of(seed: u64) -> Self {
+impl SeedVersion {
+    pub(crate) fn of_seed(seed: u64) -> Self {
         let version = seed / VERSION_UNIT;
         let number = seed % VERSION_UNIT;
         if number > u64::from(u32::MAX) {
@@ -70,7 +70,7 @@ impl Drawing {
 
     /// Derives the seed of a later round from the seed of the first round. The result has this
     /// version.
-    pub(crate) fn of_round(self, first_seed: u64, round: u32) -> u64 {
+    pub(crate) fn round_seed(self, first_seed: u64, round: u32) -> u64 {
         // Mix the first seed before adding the round, so that the seeds 1 and 2 share no rounds.
         let mixed = mix(mix(first_seed).wrapping_add(round.into()));
         self.make_seed((mixed >> 32) as u32)
@@ -83,8 +83,8 @@ fn mix(number: u64) -> u64 {
 }
 
 /// Returns a random seed with the latest version for ordinary runs.
-pub(crate) fn fresh() -> u64 {
-    Drawing::Holding.make_seed(UnwrapErr(SysRng).next_u32())
+pub(crate) fn random_seed() -> u64 {
+    SeedVersion::Holding.make_seed(UnwrapErr(SysRng).next_u32())
 }
 
 #[cfg(test)]
@@ -104,23 +104,28 @@ mod tests {
             2 * VERSION_UNIT + (1 << 32),
             u64::MAX,
         ] {
-            assert_eq!(Drawing::of(seed), Drawing::WithoutRoles, "{seed}");
+            assert_eq!(
+                SeedVersion::of_seed(seed),
+                SeedVersion::WithoutRoles,
+                "{seed}"
+            );
         }
-        assert_eq!(Drawing::of(fresh()), Drawing::Holding);
+        assert_eq!(SeedVersion::of_seed(random_seed()), SeedVersion::Holding);
         for drawing in [
-            Drawing::WithoutRoles,
-            Drawing::WithRoles,
-            Drawing::Varied,
-            Drawing::Holding,
-            Drawing::Combined,
+            SeedVersion::WithoutRoles,
+            SeedVersion::WithRoles,
+            SeedVersion::Varied,
+            SeedVersion::Holding,
+            SeedVersion::Combined,
         ] {
-            assert_eq!(Drawing::of(drawing.of_round(7, 2)), drawing);
+            assert_eq!(SeedVersion::of_seed(drawing.round_seed(7, 2)), drawing);
         }
     }
 
     #[test]
     fn neighbouring_seeds_share_no_round() {
-        let rounds = |first| (2..102).map(move |round| Drawing::Varied.of_round(first, round));
+        let rounds =
+            |first| (2..102).map(move |round| SeedVersion::Varied.round_seed(first, round));
         assert_eq!(
             (0..10).flat_map(rounds).collect::<BTreeSet<_>>().len(),
             1000

@@ -6,7 +6,7 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use peer_report::campaign::Campaign;
-use peer_report::report::{Blocked, Report};
+use peer_report::report::{BlockedThread, Report};
 use peer_report::verdict::TestVerdict;
 use peer_runtime::resources::slots::SlotWait;
 use peer_runtime::scope::{LiveOutputSink, Scope};
@@ -44,7 +44,7 @@ pub(crate) struct RunningAttempt {
 
 impl UnitKind {
     pub(crate) fn from_report(report: &Report) -> Self {
-        if report.test().is_some() {
+        if report.declaration().is_some() {
             Self::Test
         } else {
             Self::Hook
@@ -60,7 +60,7 @@ pub enum RunNote {
     /// The directory of a test or a group is kept.
     DirectoryKept(PathBuf),
     /// A thread that ran a test or a group's hooks stayed blocked, and was abandoned.
-    Blocked(Blocked),
+    Blocked(BlockedThread),
     /// The handlers for SIGINT and SIGTERM could not be installed.
     #[cfg_attr(
         not(feature = "harness"),

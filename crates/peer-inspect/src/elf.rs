@@ -33,7 +33,7 @@ impl Elf {
 
     /// Whether the executable has a section with this name. Returns `false` if it is not a 64-bit
     /// ELF file.
-    pub fn has(&self, section: &str) -> bool {
+    pub fn has_section(&self, section: &str) -> bool {
         self.section(section).is_some()
     }
 

@@ -39,21 +39,23 @@ pub use none::{
     may_hang, of_crash, place_of_main, replies,
 };
 #[cfg(exec)]
-pub use os::process::started;
+pub use os::process::process_start_time;
 #[cfg(exec)]
-pub use os::tracer::intercepted::{edit_calls, follow_exec, guard, is_repeating, make_way};
+pub use os::tracer::intercepted::{
+    detach_for_other_tracer, edit_calls, follow_exec, guard_suspended_calls, is_repeating,
+};
 #[cfg(exec)]
 pub use os::tracer::{
-    Editor, Execution, Moment, NewProgram, RESTART, RESTART_ALWAYS, RESTART_BY_ACTION, SystemCall,
-    is_stopped,
+    ExecHandler, NewProgram, RESTART_ALWAYS, RESTART_BY_ACTION, RESTART_UNLESS_HANDLED,
+    SyscallEditor, SyscallMoment, SystemCall, is_stopped,
 };
 use peer_base::diag::stacks as view;
 #[cfg(all(fuzzing, stacks))]
 pub use traced::garbage;
 #[cfg(stacks)]
 pub use traced::{
-    BlockedStack, OwnFuture, OwnStack, OwnThread, Sample, Stacks, Watch, count_replies, describe,
-    may_hang, of_crash, place_of_main, replies,
+    BlockedStack, OwnFuture, OwnStack, OwnThread, Sample, Stacks, Watch, count_replies,
+    describe_crash, locate_main_thread, may_hang, replies, sample_crash,
 };
 pub use view::{
     InspectionBudget, ObservedConnection, RemoteFunctionPaths, ReplyBatch, UnfinishedCall,

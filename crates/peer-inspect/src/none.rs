@@ -19,7 +19,10 @@ pub struct Stacks;
 
 impl Stacks {
     /// Returns an empty value without sampling the nodes.
-    pub fn of(_: Vec<(NodeId, Option<u32>)>, _: impl Fn(&str) -> Option<ProcessStackCopy>) -> Self {
+    pub fn sample(
+        _: Vec<(NodeId, Option<u32>)>,
+        _: impl Fn(&str) -> Option<ProcessStackCopy>,
+    ) -> Self {
         Self
     }
 
@@ -29,7 +32,7 @@ impl Stacks {
     }
 
     /// Returns `None`, because the build directory of a node is unknown.
-    pub fn root(&self, _: &str) -> Option<&'static str> {
+    pub fn build_directory(&self, _: &str) -> Option<&'static str> {
         None
     }
 
@@ -69,12 +72,12 @@ impl Stacks {
 pub struct Sample(());
 
 /// Returns `None`, because this build cannot copy the stack of a crashing thread.
-pub fn of_crash(_: u32, _: CrashNotice) -> Option<Sample> {
+pub fn sample_crash(_: u32, _: CrashNotice) -> Option<Sample> {
     None
 }
 
 /// Returns an empty crash report.
-pub fn describe(_: &Sample) -> CrashReport {
+pub fn describe_crash(_: &Sample) -> CrashReport {
     CrashReport::default()
 }
 
@@ -105,7 +108,7 @@ impl BlockedStack {
     }
 
     /// Returns `None`, because the source location is unknown.
-    pub fn path(&self) -> Option<String> {
+    pub fn describe_location(&self) -> Option<String> {
         None
     }
 }
@@ -154,7 +157,7 @@ impl Watch {
 }
 
 /// Returns `None`, because the source location of the main thread is unknown.
-pub fn place_of_main(_: u32) -> Option<String> {
+pub fn locate_main_thread(_: u32) -> Option<String> {
     None
 }
 

@@ -23,11 +23,11 @@ pub(crate) mod tracer;
 
 pub(crate) use blocked_call::blocked_call;
 pub(crate) use map::map_file;
-pub(crate) use motion::{Counters, Motion};
+pub(crate) use motion::{Motion, ThreadCounters};
 pub(crate) use peer_base::os::procfs::{ProcDir, RunState};
 pub(crate) use peer_base::os::*;
 pub(crate) use ptrace::{Stop, StopCause};
 pub(crate) use readable::readable_sockets;
 pub(crate) use signal_frame::{SignalFrame, returns_from_handler};
-pub(crate) use tcp_info::{Flow, TcpCounters, connection_addresses, socket_inode, tcp_counters};
+pub(crate) use tcp_info::{TcpCounters, TcpFlow, connection_addresses, socket_inode, tcp_counters};
 pub(crate) use thread::{ThreadStatus, blocked_registers, copy_memory, run_state};

@@ -38,12 +38,12 @@ mod traffic;
 mod unwind;
 
 pub use blocked::BlockedStack;
-pub use crash::{describe, of_crash};
+pub use crash::{describe_crash, sample_crash};
 pub(crate) use handler::{
     DeliveredSignal, Handler, HandlerSearchResult, StackDepth, find_running_handler,
 };
 pub use hangs::signs::may_hang;
-pub use locations::{OwnFuture, OwnStack, OwnThread, place_of_main};
+pub use locations::{OwnFuture, OwnStack, OwnThread, locate_main_thread};
 pub use sample::Sample;
 pub use stacks::Stacks;
 pub use traffic::replies::{count_replies, replies};

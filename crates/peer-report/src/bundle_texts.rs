@@ -8,15 +8,15 @@ use std::fmt::Write;
 
 use peer_base::util::name;
 
-pub use self::summary::Run;
-use crate::facts::description::Description;
-use crate::facts::files::Core;
+pub use self::summary::RunFacts;
+use crate::facts::description::PeerDescription;
+use crate::facts::files::CoreFile;
 use crate::facts::line::Line;
 use crate::foreign::log_groups;
 use crate::page;
 use crate::render::palette::Palette;
-use crate::render::phrases::seconds;
-use crate::render::result::Rendered;
+use crate::render::phrases::format_seconds;
+use crate::render::result::RenderedReport;
 use crate::render::short_names::without_host;
 use crate::render::stacks;
 use crate::report::Report;
@@ -28,38 +28,39 @@ const MAX_NODE_NAME_BYTES: usize = 200;
 
 /// Returns the name and the contents of each text file for the last attempt in `report`. The page
 /// comes last.
-pub fn of(report: &Report, run: &Run) -> Vec<(String, String)> {
-    let mut result = Rendered::of(report);
+pub fn render_files(report: &Report, run: &RunFacts) -> Vec<(String, String)> {
+    let mut result = RenderedReport::full(report);
     result.details.output = newest_lines_that_fit(result.details.output);
     result.details.repeats_live_output = true;
 
     let mut files = render_plain_text_files(&result);
     let plain_text_names = files.iter().map(|(name, _)| name.clone()).collect();
 
-    let line_classes = log_groups::sort(result.last.output.iter().map(|line| &*line.text));
+    let line_classes =
+        log_groups::classify(result.last_attempt.output.iter().map(|line| &*line.text));
     let summary = summary::render_summary(&result, &line_classes, run, plain_text_names);
     let timeline = timeline::render_timeline(&result, &line_classes);
     let page = page::render_bundle_page(&report.name, &summary, &timeline);
 
     files.push(("summary.json".to_owned(), summary));
     files.push(("timeline.jsonl".to_owned(), timeline));
-    files.push((page::FILE.to_owned(), page));
+    files.push((page::FILE_NAME.to_owned(), page));
     files
 }
 
 /// Returns the name and the contents of each `.txt` file that is not empty.
-fn render_plain_text_files(result: &Rendered<'_>) -> Vec<(String, String)> {
-    let facts = &result.last.bundle;
+fn render_plain_text_files(result: &RenderedReport<'_>) -> Vec<(String, String)> {
+    let facts = &result.last_attempt.bundle;
     let mut files = vec![
-        ("report.txt".to_owned(), result.failure(Palette::Plain)),
+        ("report.txt".to_owned(), result.failure_text(Palette::Plain)),
         (
             "stacks.txt".to_owned(),
-            stacks::listing(&facts.stacks, &facts.awaits),
+            stacks::render_stacks(&facts.stacks, &facts.suspended_functions),
         ),
     ];
 
     let mut dump_number = 0;
-    for node in result.last.nodes.all() {
+    for node in result.last_attempt.nodes.all() {
         if let Some(dump) = render_crash_dump(node, result.details.output, &facts.cores) {
             dump_number += 1;
             let name = name::for_file(without_host(&node.node), MAX_NODE_NAME_BYTES);
@@ -78,7 +79,7 @@ fn render_plain_text_files(result: &Rendered<'_>) -> Vec<(String, String)> {
 fn newest_lines_that_fit(output: &[Line]) -> &[Line] {
     let mut total_bytes = 0;
     for (index, line) in output.iter().enumerate().rev() {
-        total_bytes += line.bytes();
+        total_bytes += line.printed_length();
         if total_bytes > MAX_OUTPUT_BYTES {
             return &output[index + 1..];
         }
@@ -87,14 +88,18 @@ fn newest_lines_that_fit(output: &[Line]) -> &[Line] {
 }
 
 /// Returns the text of a node's crash dump, or `None` if the node has not crashed.
-fn render_crash_dump(node: &Description, output: &[Line], cores: &[Core]) -> Option<String> {
+fn render_crash_dump(
+    node: &PeerDescription,
+    output: &[Line],
+    cores: &[CoreFile],
+) -> Option<String> {
     let reason = node.crash.as_ref()?;
     let name = without_host(&node.node);
 
     let mut node_output = String::new();
     for line in output {
         if without_host(&line.node) == name {
-            let _ = writeln!(node_output, "{:>9} {}", seconds(line.at), line.text);
+            let _ = writeln!(node_output, "{:>9} {}", format_seconds(line.at), line.text);
         }
     }
     // A group's node may have printed nothing during this test. In that case use its full
@@ -102,7 +107,7 @@ fn render_crash_dump(node: &Description, output: &[Line], cores: &[Core]) -> Opt
     let description = if node_output.is_empty() {
         node.to_string()
     } else {
-        format!("{}\noutput:\n{node_output}", node.head())
+        format!("{}\noutput:\n{node_output}", node.text_without_output())
     };
 
     let mut dump = format!(

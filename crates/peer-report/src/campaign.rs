@@ -10,9 +10,9 @@ use std::fmt::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::json::object::Object;
+use crate::json::object::JsonObject;
 use crate::json::result_json;
-use crate::render::phrases::counted;
+use crate::render::phrases::count_with_noun;
 
 /// The format version of a campaign's JSON object.
 const FORMAT_VERSION: u32 = 1;
@@ -26,17 +26,17 @@ pub struct Campaign {
     pub is_guided: bool,
     pub limit: Duration,
     pub took: Duration,
-    pub state: State,
+    pub state: CampaignState,
     /// How many rounds have ended.
     pub rounds: usize,
     /// How many rounds have failed.
-    pub failed: usize,
+    pub failed_rounds: usize,
     pub faults: usize,
     pub operations: usize,
     pub findings: Vec<CampaignFinding>,
     /// How many failures have no finding, because there are too many causes.
-    pub unlisted: usize,
-    pub meetings: Vec<Meeting>,
+    pub unlisted_failures: usize,
+    pub fault_coverage: Vec<FaultCoverage>,
     /// The rare log messages and the synced files, named as the events of a schedule.
     pub events: BTreeMap<String, Occurrences>,
     /// The first warning of each kind, and how many there were.
@@ -47,7 +47,7 @@ pub struct Campaign {
 
 /// Whether a campaign has ended, and how.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum State {
+pub enum CampaignState {
     #[default]
     Running,
     /// Its time is over.
@@ -69,7 +69,7 @@ pub struct CampaignFinding {
     /// The page of its bundle.
     pub bundle: Option<PathBuf>,
     /// While `is_shrinking` is set, this is the best result so far.
-    pub shrunk: Option<Shrunk>,
+    pub shrunk: Option<ShrunkSchedule>,
     pub is_shrinking: bool,
 }
 
@@ -80,7 +80,7 @@ pub const REGRESSION_FILE: &str = "regression.txt";
 
 /// What the shrinker has found.
 #[derive(Clone, Debug, Default)]
-pub struct Shrunk {
+pub struct ShrunkSchedule {
     pub schedule: String,
     pub faults: Vec<String>,
     /// How often the schedule plays its faults at least.
@@ -95,10 +95,10 @@ pub struct Shrunk {
     pub is_measured: bool,
 }
 
-impl Shrunk {
+impl ShrunkSchedule {
     /// Describes the result in one line: `shrunk to 2 faults, which failed 9 of 10 runs`.
     pub fn summary(&self) -> String {
-        let faults = counted(self.faults.len(), "fault");
+        let faults = count_with_noun(self.faults.len(), "fault");
         let mut text = if self.is_complete {
             format!("shrunk to {faults}")
         } else {
@@ -109,7 +109,7 @@ impl Shrunk {
         }
 
         if self.runs > 0 {
-            let runs = counted(self.runs, "run");
+            let runs = count_with_noun(self.runs, "run");
             let _ = write!(text, ", which failed {} of {runs}", self.failed);
             if !self.is_measured {
                 text.push_str(" before the time ran out");
@@ -119,13 +119,13 @@ impl Shrunk {
     }
 
     /// Says how often the schedule has failed.
-    pub fn rate(&self) -> String {
+    pub fn describe_failure_rate(&self) -> String {
         match self.runs {
             0 => "this schedule was not measured".to_owned(),
             runs => format!(
                 "this schedule failed in {} of {}",
                 self.failed,
-                counted(runs, "run")
+                count_with_noun(runs, "run")
             ),
         }
     }
@@ -149,7 +149,7 @@ impl Shrunk {
         let mut code = "// For a regression test, copy the test, and paste this call before the \
                         `.run(..)` of its nemesis.\n"
             .to_owned();
-        let _ = writeln!(code, "// With the bug, {}.", self.rate());
+        let _ = writeln!(code, "// With the bug, {}.", self.describe_failure_rate());
         let _ = writeln!(code, ".schedule(r{hashes}\"");
         for line in self.schedule.lines() {
             let _ = writeln!(code, "    {line}");
@@ -158,8 +158,8 @@ impl Shrunk {
         code
     }
 
-    fn to_json(&self) -> Object<'_> {
-        Object::default()
+    fn to_json(&self) -> JsonObject<'_> {
+        JsonObject::default()
             .with("schedule", &*self.schedule)
             .with("complete", self.is_complete)
             .with("failed", self.failed)
@@ -170,7 +170,7 @@ impl Shrunk {
 /// The faults of one kind that hit nodes with the same roles, after the same event. `role` and
 /// `event` may be empty.
 #[derive(Clone, Debug, Default)]
-pub struct Meeting {
+pub struct FaultCoverage {
     pub fault: String,
     pub role: String,
     pub event: String,
@@ -210,13 +210,17 @@ pub(crate) fn format_whole_seconds(time: Duration) -> String {
 
 impl Campaign {
     /// Counts the rounds and the findings: `40 rounds, 1 finding in 3 failed rounds`.
-    pub fn brief(&self) -> String {
-        let rounds = counted(self.rounds, "round");
-        let findings = counted(self.findings.len(), "finding");
+    pub fn format_counts(&self) -> String {
+        let rounds = count_with_noun(self.rounds, "round");
+        let findings = count_with_noun(self.findings.len(), "finding");
         let mut text = format!("{rounds}, {findings}");
 
-        if self.failed > 0 {
-            let _ = write!(text, " in {}", counted(self.failed, "failed round"));
+        if self.failed_rounds > 0 {
+            let _ = write!(
+                text,
+                " in {}",
+                count_with_noun(self.failed_rounds, "failed round")
+            );
         }
         if self.findings.iter().any(|finding| finding.is_shrinking) {
             text.push_str("; shrinking");
@@ -225,20 +229,20 @@ impl Campaign {
     }
 
     /// Describes the progress or the end in one line.
-    pub fn line(&self) -> String {
+    pub fn status_line(&self) -> String {
         let took = format_whole_seconds(self.took);
         let limit = format_whole_seconds(self.limit);
-        let counts = self.brief();
+        let counts = self.format_counts();
         let ending = match self.state {
-            State::Running => {
+            CampaignState::Running => {
                 return format!("the campaign has run for {took} of {limit}: {counts}");
             }
-            State::Over => format!("ended after {took}"),
-            State::Stopped => format!("stopped after {took} of {limit}"),
+            CampaignState::Over => format!("ended after {took}"),
+            CampaignState::Stopped => format!("stopped after {took} of {limit}"),
         };
 
-        let faults = counted(self.faults, "fault");
-        let operations = counted(self.operations, "operation");
+        let faults = count_with_noun(self.faults, "fault");
+        let operations = count_with_noun(self.operations, "operation");
         format!(
             "the campaign {ending}: {counts}; {faults} beside {operations}; PEER_SEED={}",
             self.seed
@@ -246,7 +250,7 @@ impl Campaign {
     }
 
     /// Counts the faults by their kind, their role and their event, in one line.
-    pub fn coverage(&self) -> String {
+    pub fn coverage_line(&self) -> String {
         let kinds: Vec<String> = self
             .count_faults_by(|meeting| &meeting.fault)
             .iter()
@@ -261,16 +265,16 @@ impl Campaign {
         let counts_by_event = self.count_faults_by(|meeting| &meeting.event);
         if !counts_by_event.is_empty() {
             let triggered: usize = counts_by_event.values().sum();
-            let events = counted(counts_by_event.len(), "event");
+            let events = count_with_noun(counts_by_event.len(), "event");
             let _ = write!(text, "; {triggered} came from triggers on {events}");
         }
         text
     }
 
     /// Returns the number of faults for each key that is not empty.
-    fn count_faults_by(&self, key_of: fn(&Meeting) -> &str) -> BTreeMap<&str, usize> {
+    fn count_faults_by(&self, key_of: fn(&FaultCoverage) -> &str) -> BTreeMap<&str, usize> {
         let mut counts = BTreeMap::new();
-        for meeting in &self.meetings {
+        for meeting in &self.fault_coverage {
             let key = key_of(meeting);
             if !key.is_empty() {
                 *counts.entry(key).or_default() += meeting.count;
@@ -279,28 +283,28 @@ impl Campaign {
         counts
     }
 
-    pub fn json(&self) -> Object<'_> {
+    pub fn to_json(&self) -> JsonObject<'_> {
         let events = self
             .events
             .iter()
             .map(|(event, Occurrences { count, rounds })| {
-                Object::default()
+                JsonObject::default()
                     .with("event", &**event)
                     .with("count", *count)
                     .with("rounds", *rounds)
             });
         let state = match self.state {
-            State::Running => "running",
-            State::Over => "over",
-            State::Stopped => "stopped",
+            CampaignState::Running => "running",
+            CampaignState::Over => "over",
+            CampaignState::Stopped => "stopped",
         };
         let warnings = self.warnings.iter().map(|(text, count)| {
-            Object::default()
+            JsonObject::default()
                 .with("text", &**text)
                 .with("count", *count)
         });
 
-        Object::event("campaign", state)
+        JsonObject::event("campaign", state)
             .with("version", FORMAT_VERSION)
             .with("name", &*self.test)
             .with("seed", self.seed)
@@ -308,15 +312,18 @@ impl Campaign {
             .with("limit", self.limit.as_secs_f64())
             .with("exec_time", self.took.as_secs_f64())
             .with("rounds", self.rounds)
-            .with("failed", self.failed)
+            .with("failed", self.failed_rounds)
             .with("faults", self.faults)
             .with("operations", self.operations)
             .with_all(
                 "findings",
                 self.findings.iter().map(CampaignFinding::to_json),
             )
-            .with("unlisted", self.unlisted)
-            .with_all("meetings", self.meetings.iter().map(Meeting::to_json))
+            .with("unlisted", self.unlisted_failures)
+            .with_all(
+                "meetings",
+                self.fault_coverage.iter().map(FaultCoverage::to_json),
+            )
             .with_all("events", events)
             .with_all("warnings", warnings)
     }
@@ -324,7 +331,7 @@ impl Campaign {
 
 impl CampaignFinding {
     /// Returns the final result of the shrinker.
-    pub fn settled(&self) -> Option<&Shrunk> {
+    pub fn final_shrunk_schedule(&self) -> Option<&ShrunkSchedule> {
         if self.is_shrinking {
             return None;
         }
@@ -336,21 +343,24 @@ impl CampaignFinding {
         result_json::relative_bundle_path(self.bundle.as_deref()?)
     }
 
-    fn to_json(&self) -> Object<'_> {
-        Object::default()
+    fn to_json(&self) -> JsonObject<'_> {
+        JsonObject::default()
             .with("cause", &*self.headline)
             .with("count", self.count)
             .with("round", self.round)
             .with("seed", self.seed)
             .with("after", self.after.as_secs_f64())
             .with_some("bundle", self.relative_bundle_path())
-            .with_some("shrunk", self.settled().map(Shrunk::to_json))
+            .with_some(
+                "shrunk",
+                self.final_shrunk_schedule().map(ShrunkSchedule::to_json),
+            )
     }
 }
 
-impl Meeting {
-    fn to_json(&self) -> Object<'_> {
-        Object::default()
+impl FaultCoverage {
+    fn to_json(&self) -> JsonObject<'_> {
+        JsonObject::default()
             .with("fault", &*self.fault)
             .with_nonempty("role", &*self.role)
             .with_nonempty("event", &*self.event)
@@ -366,9 +376,9 @@ mod tests {
 
     #[test]
     fn no_text_of_a_trigger_ends_the_string_of_the_regression_test() {
-        let shrunk = Shrunk {
+        let shrunk = ShrunkSchedule {
             schedule: "when \"#1\"\n".into(),
-            ..Shrunk::default()
+            ..ShrunkSchedule::default()
         };
         let [_, (_, call)] = shrunk.files();
         assert!(

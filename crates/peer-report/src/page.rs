@@ -27,9 +27,9 @@
 mod campaign;
 mod html;
 
-pub use campaign::of_campaign;
+pub use campaign::render_campaign_page;
 use html::STYLE;
-pub use html::{FILE, escaped};
+pub use html::{FILE_NAME, escape_html};
 
 /// The script of a bundle's page. Each file uses the definitions of those before it, and the
 /// timeline has its strips in the order of their files.
@@ -49,7 +49,7 @@ const BUNDLE_SCRIPT: &str = concat!(
 pub fn render_bundle_page(name: &str, summary: &str, timeline: &str) -> String {
     format!(
         include_str!("page/page.html"),
-        name = escaped(name),
+        name = escape_html(name),
         style = STYLE,
         // Escape `<`, which could close the script element that contains the data.
         summary = summary.replace('<', "\\u003c"),
@@ -59,7 +59,7 @@ pub fn render_bundle_page(name: &str, summary: &str, timeline: &str) -> String {
 }
 
 /// Returns the beginning of a run's index page. Rows are appended to it.
-pub fn of_run(started: &str) -> String {
+pub fn render_run_index_start(started: &str) -> String {
     format!(
         include_str!("page/list.html"),
         style = STYLE,

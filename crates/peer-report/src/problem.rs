@@ -30,7 +30,7 @@ pub enum Problem {
     /// The test passed, but its peers leaked processes.
     Leaked(Vec<Leak>),
     /// The test passed, but linked peers crashed and the test did not notice.
-    UnnoticedCrash(Vec<Crash>),
+    UnnoticedCrash(Vec<UnnoticedCrash>),
     /// The test passed, but strict mode forbids these warnings. The hint says how to allow them.
     Warned {
         lines: Vec<String>,
@@ -84,20 +84,20 @@ pub struct ErrorProblem {
     /// The `?` that returned the error.
     pub location: Option<Location>,
     /// Further details, if the error is a `peer::Error`.
-    pub own: Option<Box<OwnError>>,
+    pub library_error: Option<Box<LibraryError>>,
 }
 
 /// What is known about a `peer::Error`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct OwnError {
+pub struct LibraryError {
     /// The text without the hint that suggests a longer time limit.
-    pub text_for_hang: String,
+    pub text_without_timeout_hint: String,
     /// The full name of the node that the error is about.
     pub node: Option<String>,
     pub is_timeout: bool,
     pub is_barrier: bool,
     /// Whether the error is a node's panic, crash or failed boot.
-    pub is_of_node: bool,
+    pub is_node_failure: bool,
     /// Whether the error says that its node has gone down.
     pub is_down: bool,
     /// Whether the machine caused the error, not the test.
@@ -106,7 +106,7 @@ pub struct OwnError {
 
 /// The exit of a linked peer that the test did not notice.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Crash {
+pub struct UnnoticedCrash {
     /// Names the peer and says what happened, in one line.
     pub text: String,
     pub location: Option<Location>,
@@ -115,7 +115,7 @@ pub struct Crash {
     /// Whether that stop took too long, so that the peer was killed.
     pub has_hung: bool,
     /// Says what the test had just dropped, if that may be the reason for the exit.
-    pub dropped: Option<String>,
+    pub drop_note: Option<String>,
 }
 
 impl Problem {
@@ -162,7 +162,7 @@ impl Problem {
     pub fn node(&self) -> Option<&str> {
         match self.innermost() {
             Self::Rank(failure) => Some(&failure.node),
-            problem => problem.own_error()?.node.as_deref(),
+            problem => problem.library_error()?.node.as_deref(),
         }
     }
 
@@ -222,7 +222,10 @@ impl Problem {
     pub fn is_timeout(&self) -> bool {
         match self.innermost() {
             Self::TimedOut(_) | Self::Interrupted => true,
-            Self::Returned(ErrorProblem { own: Some(own), .. }) => own.is_timeout || own.is_barrier,
+            Self::Returned(ErrorProblem {
+                library_error: Some(own),
+                ..
+            }) => own.is_timeout || own.is_barrier,
             Self::Returned(_) | Self::Panicked(_) | Self::Rank(_) => {
                 mentions_timeout(self.message())
             }
@@ -231,9 +234,9 @@ impl Problem {
     }
 
     /// Returns the facts of the underlying `peer::Error`, if there is one.
-    pub fn own_error(&self) -> Option<&OwnError> {
+    pub fn library_error(&self) -> Option<&LibraryError> {
         match self.innermost() {
-            Self::Returned(error) | Self::Boot(error) => error.own.as_deref(),
+            Self::Returned(error) | Self::Boot(error) => error.library_error.as_deref(),
             _ => None,
         }
     }
@@ -260,7 +263,10 @@ impl Problem {
     pub fn is_infrastructure(&self) -> bool {
         match self {
             Self::Boot(_) | Self::NotRun(_) => true,
-            Self::Returned(error) => error.own.as_ref().is_some_and(|own| own.is_infrastructure),
+            Self::Returned(error) => error
+                .library_error
+                .as_ref()
+                .is_some_and(|own| own.is_infrastructure),
             Self::Rank(failure) => failure.is_infrastructure,
             Self::Init { problem, .. } => problem.is_infrastructure(),
             _ => false,
@@ -296,9 +302,9 @@ impl Problem {
         if let Some(location) = self.location() {
             locations.push(location.clone());
         }
-        locations.extend(places::all(self.message()));
+        locations.extend(places::find_all(self.message()));
         if let Some(backtrace) = backtrace {
-            locations.extend(places::all(backtrace));
+            locations.extend(places::find_all(backtrace));
         }
         locations
     }
@@ -306,9 +312,9 @@ impl Problem {
     /// Removes the hint that suggests a longer time limit.
     pub fn without_timeout_hint(mut self) -> Self {
         if let Self::Returned(error) = &mut self
-            && let Some(details) = &error.own
+            && let Some(details) = &error.library_error
         {
-            error.text.clone_from(&details.text_for_hang);
+            error.text.clone_from(&details.text_without_timeout_hint);
         }
         self
     }
@@ -360,11 +366,11 @@ impl fmt::Display for Problem {
 }
 
 /// Writes a line for each crash, followed by the hints that apply to any of them.
-fn write_unnoticed_crashes(f: &mut fmt::Formatter<'_>, crashes: &[Crash]) -> fmt::Result {
+fn write_unnoticed_crashes(f: &mut fmt::Formatter<'_>, crashes: &[UnnoticedCrash]) -> fmt::Result {
     let lines: Vec<&str> = crashes.iter().map(|crash| &*crash.text).collect();
     f.write_str(&lines.join("\n"))?;
 
-    if let Some(note) = crashes.iter().find_map(|crash| crash.dropped.as_ref()) {
+    if let Some(note) = crashes.iter().find_map(|crash| crash.drop_note.as_ref()) {
         write!(f, "\n  note: {note}")?;
     }
 

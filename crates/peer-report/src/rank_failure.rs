@@ -35,7 +35,7 @@ pub struct RankFailure {
     /// boot.
     pub is_infrastructure: bool,
     /// A one-line description of each rank that failed after this rank.
-    pub then: Vec<String>,
+    pub later_failures: Vec<String>,
     /// The ranks that were still running.
     pub running: Vec<usize>,
 }
@@ -51,7 +51,7 @@ impl RankFailure {
     /// Lost nodes, which have no time, come first: a loss is noticed late, after it has already
     /// made other ranks fail. Reported failures follow in order of time. Skips come last, because a
     /// skip must not hide a failure.
-    pub fn order(&self) -> (bool, Option<SystemTime>, usize) {
+    pub fn sort_key(&self) -> (bool, Option<SystemTime>, usize) {
         (self.cause == RankCause::Skipped, self.at, self.rank)
     }
 
@@ -90,7 +90,7 @@ impl fmt::Display for RankFailure {
         if let Some(backtrace) = &self.backtrace {
             write!(f, "\nremote backtrace:\n{backtrace}")?;
         }
-        for later_failure in &self.then {
+        for later_failure in &self.later_failures {
             write!(f, "\nthen {later_failure}")?;
         }
         if !self.running.is_empty() {
@@ -131,7 +131,7 @@ mod tests {
             failure(2, RankCause::Failed, at(2)),
             failure(3, RankCause::Lost, None),
         ];
-        all.sort_by_key(RankFailure::order);
+        all.sort_by_key(RankFailure::sort_key);
         assert_eq!(all.map(|failed| failed.rank), [3, 2, 1, 0]);
     }
 }

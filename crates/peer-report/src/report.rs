@@ -17,15 +17,15 @@ use serde::{Deserialize, Serialize};
 use super::foreign::places;
 use super::problem::Problem;
 use super::verdict::{ShouldPanic, TestVerdict};
-use crate::campaign::{SHRUNK_FILE, Shrunk};
+use crate::campaign::{SHRUNK_FILE, ShrunkSchedule};
 use crate::cause::evidence::Evidence;
 use crate::cause::ranking::{self, Diagnosis};
-use crate::facts::description::Description;
-use crate::facts::files::{Core, Excerpt, FileEntry};
+use crate::facts::description::PeerDescription;
+use crate::facts::files::{CoreFile, FileEntry, SourceExcerpt};
 use crate::facts::labels::{Labels, NicknamedPeer};
 use crate::facts::line::Line;
 use crate::facts::place::RunningFunction;
-use crate::facts::replay::{NEMESIS, Replay};
+use crate::facts::replay::{NEMESIS_VARIABLE, Replay};
 use crate::facts::timeline::{BandSpan, TestActivity};
 
 /// How many lines of output, of all nodes together, a repeated backtrace may span.
@@ -33,7 +33,7 @@ const MAX_BACKTRACE_LINES: usize = 1_000;
 
 /// The value of [`Report::rounds`] for a campaign, which is limited by its time and not by a number
 /// of rounds.
-pub const OF_CAMPAIGN: u32 = 0;
+pub const CAMPAIGN_ROUNDS: u32 = 0;
 
 #[cfg(test)]
 mod tests;
@@ -43,7 +43,7 @@ mod tests;
 pub struct Report {
     /// The path within the crate: `quick::a_leader_is_elected`, `quick::end_per_group`.
     pub name: String,
-    pub unit: Unit,
+    pub unit: ReportUnit,
     pub verdict: TestVerdict,
     /// All attempts. Empty if the test did not run. An attempt before the last one has only its
     /// cause and the end of its output.
@@ -62,8 +62,8 @@ pub struct Report {
 
 /// What a report is about.
 #[derive(Clone, Debug, Serialize)]
-pub enum Unit {
-    Test(Declaration),
+pub enum ReportUnit {
+    Test(TestDeclaration),
     Hook,
     /// A plain `#[test]`, which libtest runs itself.
     PlainTest,
@@ -71,13 +71,13 @@ pub enum Unit {
 
 /// What a report needs of the declaration of a `#[peer_test]`.
 #[derive(Clone, Debug, Serialize)]
-pub struct Declaration {
+pub struct TestDeclaration {
     pub location: Location,
     pub should_panic: ShouldPanic,
     pub retries: u32,
     pub is_ignored: bool,
     /// How many earlier tests of its sequence did not run in the same process.
-    pub left_out: usize,
+    pub missing_predecessors: usize,
 }
 
 /// How one attempt of a test or a hook ended. Its times are measured from its start.
@@ -92,13 +92,13 @@ pub struct Attempt {
     pub invalid_histories: Vec<InvalidHistory>,
     /// Hooks that failed during the cleanup of an attempt that had already failed, each with its
     /// problem.
-    pub later: Vec<(String, Problem)>,
+    pub cleanup_failures: Vec<(String, Problem)>,
     /// The duration of the attempt. For a test, it includes the init hooks but not the end hooks.
     pub took: Duration,
     /// When the attempt failed. `None` if the failure was detected only after the attempt had
     /// ended.
     pub failed_at: Option<Duration>,
-    pub nodes: Nodes,
+    pub nodes: AttemptPeers,
     pub labels: Labels,
     /// The barriers at which the test itself waited, and for how long.
     pub barriers: Vec<String>,
@@ -111,7 +111,7 @@ pub struct Attempt {
     /// The directory of the attempt, if it is kept.
     pub directory: Option<PathBuf>,
     /// The threads that were abandoned.
-    pub blocked: Vec<Blocked>,
+    pub blocked_threads: Vec<BlockedThread>,
     /// The reason given to a `peer::skip` call that had no effect, because it came from a spawned
     /// task or thread.
     pub lost_skip: Option<String>,
@@ -124,7 +124,7 @@ pub struct InvalidHistory {
     /// The file of the bundle that lists its operations.
     pub file: String,
     /// The checker's explanation.
-    pub why: String,
+    pub explanation: String,
 }
 
 /// The details that only the bundle of a failed attempt shows, and the path of that bundle.
@@ -137,13 +137,13 @@ pub struct BundleFacts {
     /// When the attempt began, by the wall clock.
     pub started: Option<SystemTime>,
     /// When the state of the nodes was recorded.
-    pub seen_at: Duration,
+    pub snapshot_at: Duration,
     /// What the test itself did.
-    pub test: Vec<TestActivity>,
+    pub test_activities: Vec<TestActivity>,
     /// The stacks of the peers that were still running.
     pub stacks: Vec<NodeStacks>,
     /// The async functions that were waiting in the nodes.
-    pub awaits: Vec<RunningFunction>,
+    pub suspended_functions: Vec<RunningFunction>,
     /// If the checker rejected a history of operations, the operations that show the violation.
     pub violation: HistoryViolation,
     /// The name of each history, with its throughput and latency.
@@ -157,26 +157,26 @@ pub struct BundleFacts {
     /// The names of further files in the bundle.
     pub attachments: Vec<String>,
     pub files: Vec<FileEntry>,
-    pub cores: Vec<Core>,
+    pub cores: Vec<CoreFile>,
     /// The source code around the locations that the report names.
-    pub sources: Vec<Excerpt>,
+    pub sources: Vec<SourceExcerpt>,
 }
 
 /// The peers of a test.
 #[derive(Clone, Debug, Default, Serialize)]
-pub struct Nodes {
+pub struct AttemptPeers {
     /// The peers that the test itself has started.
-    pub own: Vec<Description>,
+    pub own: Vec<PeerDescription>,
     /// The peers of the test's groups.
-    pub of_groups: Vec<Description>,
+    pub of_groups: Vec<PeerDescription>,
     /// The peers that other tests, shared functions and shared hooks have started.
-    pub shared: Vec<Description>,
+    pub shared: Vec<PeerDescription>,
 }
 
 /// A thread that the harness abandoned, because it was still blocked some time after its scope had
 /// ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Blocked {
+pub struct BlockedThread {
     /// The hook that blocks the thread. `None` if the thread is blocked in the reported test or
     /// hook itself.
     pub hook: Option<String>,
@@ -186,16 +186,16 @@ pub struct Blocked {
 
 impl Report {
     /// The declaration of the test. `None` for a hook and for a plain test.
-    pub fn test(&self) -> Option<&Declaration> {
+    pub fn declaration(&self) -> Option<&TestDeclaration> {
         match &self.unit {
-            Unit::Test(declaration) => Some(declaration),
-            Unit::Hook | Unit::PlainTest => None,
+            ReportUnit::Test(declaration) => Some(declaration),
+            ReportUnit::Hook | ReportUnit::PlainTest => None,
         }
     }
 
     /// The attempt that determines the verdict: the last attempt that was not skipped, or the very
     /// last attempt if all were skipped.
-    pub fn decisive(&self) -> Option<&Attempt> {
+    pub fn decisive_attempt(&self) -> Option<&Attempt> {
         self.attempts
             .iter()
             .rev()
@@ -214,7 +214,7 @@ impl Report {
         let mut locations = attempt.finding_locations();
         locations.extend(attempt.problem_locations());
 
-        if let Some(declaration) = self.test() {
+        if let Some(declaration) = self.declaration() {
             locations.push(declaration.location.clone());
         }
         for (_, definition) in &self.hooks {
@@ -230,7 +230,7 @@ impl Report {
 impl Attempt {
     /// Adds a comment that describes the shrunk schedule, and makes the command that reruns the
     /// test play that schedule.
-    pub fn add_shrunk(&mut self, shrunk: &Shrunk) {
+    pub fn add_shrunk(&mut self, shrunk: &ShrunkSchedule) {
         let mut comment = shrunk.summary();
         for fault in &shrunk.faults {
             comment.push_str("\n  ");
@@ -239,13 +239,13 @@ impl Attempt {
         self.comments.push(comment);
 
         if let Some(replay) = &mut self.bundle.replay
-            && replay.variable == NEMESIS
+            && replay.variable == NEMESIS_VARIABLE
         {
             replay.file = SHRUNK_FILE;
             // More time helps only if the shrinking has run out of it.
             replay.can_shrink = !shrunk.is_complete || !shrunk.is_measured;
             replay.is_rerun = true;
-            replay.rate = Some(shrunk.rate());
+            replay.rate = Some(shrunk.describe_failure_rate());
         }
     }
 
@@ -270,7 +270,7 @@ impl Attempt {
         self.labels.add_peers(&peers);
 
         for node in self.nodes.all_mut() {
-            node.id.label = self.labels.of(&node.id.name).map(Into::into);
+            node.id.label = self.labels.get(&node.id.name).map(Into::into);
         }
     }
 
@@ -299,7 +299,7 @@ impl Attempt {
     pub fn verdict(&self) -> TestVerdict {
         self.problem
             .as_ref()
-            .map_or(TestVerdict::Failed, TestVerdict::of)
+            .map_or(TestVerdict::Failed, TestVerdict::from_problem)
     }
 
     /// Removes each backtrace in a node's output that the failure message repeats.
@@ -308,9 +308,9 @@ impl Attempt {
     /// frames. The heading and at least one frame name a source location of the message.
     pub fn drop_repeated_output(&mut self) {
         let message = self.problem.as_ref().map_or("", Problem::message);
-        let message_locations: HashSet<Location> = places::all(message).collect();
+        let message_locations: HashSet<Location> = places::find_all(message).collect();
         let is_in_message = |line: &Line| {
-            places::all(&line.text).any(|location| message_locations.contains(&location))
+            places::find_all(&line.text).any(|location| message_locations.contains(&location))
         };
 
         let mut is_repeated = vec![false; self.output.len()];
@@ -352,7 +352,7 @@ impl Attempt {
             .chain(&diagnosis.bystanders);
 
         findings
-            .flat_map(|listed| listed.finding.locations())
+            .flat_map(|listed| listed.finding.all_locations())
             .filter(|(node, _)| node.is_none_or(|node| !self.nodes.is_foreign(&node.name)))
             .map(|(_, location)| location.clone())
             .collect()
@@ -408,20 +408,20 @@ fn find_frame_lines(output: &[Line], heading_index: usize) -> Vec<usize> {
         .collect()
 }
 
-impl Nodes {
+impl AttemptPeers {
     /// Iterates over all peers, beginning with those of the test itself.
-    pub fn all(&self) -> impl Iterator<Item = &Description> {
+    pub fn all(&self) -> impl Iterator<Item = &PeerDescription> {
         self.own.iter().chain(&self.of_groups).chain(&self.shared)
     }
 
     /// Like [`Self::all`], with a flag that is true for a peer that other tests use, too.
-    pub(crate) fn all_with_sharing(&self) -> impl Iterator<Item = (&Description, bool)> {
+    pub(crate) fn all_with_sharing(&self) -> impl Iterator<Item = (&PeerDescription, bool)> {
         let own = self.own.iter().map(|node| (node, false));
         let shared = self.of_groups.iter().chain(&self.shared);
         own.chain(shared.map(|node| (node, true)))
     }
 
-    fn all_mut(&mut self) -> impl Iterator<Item = &mut Description> {
+    fn all_mut(&mut self) -> impl Iterator<Item = &mut PeerDescription> {
         self.own
             .iter_mut()
             .chain(&mut self.of_groups)

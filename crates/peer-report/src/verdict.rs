@@ -43,26 +43,28 @@ pub enum SkippedBy {
 
 impl TestVerdict {
     /// The verdict on an attempt that ended with this problem.
-    pub fn of(problem: &Problem) -> Self {
+    pub fn from_problem(problem: &Problem) -> Self {
         match problem {
             Problem::TimedOut(limit) | Problem::GraceExpired(limit) => Self::TimedOut(*limit),
             // Any problem of the cleanup is a plain failure, unless it is a time-out.
-            Problem::End { problem, .. } | Problem::Drop(problem) => match Self::of(problem) {
-                Self::TimedOut(limit) => Self::TimedOut(limit),
-                _ => Self::Failed,
-            },
+            Problem::End { problem, .. } | Problem::Drop(problem) => {
+                match Self::from_problem(problem) {
+                    Self::TimedOut(limit) => Self::TimedOut(limit),
+                    _ => Self::Failed,
+                }
+            }
             problem if problem.is_infrastructure() => Self::Infrastructure,
             Problem::Leaked(_) => Self::Leaked,
             Problem::UnnoticedCrash(_) => Self::Crashed,
             Problem::Skipped(reason) => Self::Ignored(reason.clone()),
-            Problem::Init { problem, .. } if problem.is_skip() => Self::of(problem),
+            Problem::Init { problem, .. } if problem.is_skip() => Self::from_problem(problem),
             Problem::Interrupted => Self::Interrupted,
             _ => Self::Failed,
         }
     }
 
     /// The verdict on an attempt of a test.
-    pub fn of_attempt(should_panic: ShouldPanic, problem: Option<&Problem>) -> Self {
+    pub fn from_attempt(should_panic: ShouldPanic, problem: Option<&Problem>) -> Self {
         if should_panic.accepts(problem) {
             return Self::Passed;
         }
@@ -71,7 +73,7 @@ impl TestVerdict {
             Some(Problem::Init { hook, problem }) if !problem.is_skip() => {
                 Self::Skipped(SkippedBy::Init(hook.clone()))
             }
-            Some(problem) => Self::of(problem),
+            Some(problem) => Self::from_problem(problem),
             // The test should have panicked.
             None => Self::Failed,
         }

@@ -14,7 +14,7 @@ use super::functions::{RpcCall, RpcHandler, RpcOutcome, RpcResponder, read_call,
 use super::gen_server::{Caller, GenServerRequest, split_tagged_tuple};
 use super::local_node::LocalNode;
 use super::process_table::{InboxEvent, OutgoingSignal};
-use crate::term::reader::{Problem, Reader};
+use crate::term::reader::{DecodeError, Reader};
 use crate::term::{Atom, Term};
 
 /// The modules that have built-in node functions.
@@ -171,7 +171,7 @@ pub(super) fn start_servers(local_node: &Arc<LocalNode>) {
     });
 }
 
-fn handle_request(local_node: &Arc<LocalNode>, message: &[u8]) -> Result<(), Problem> {
+fn handle_request(local_node: &Arc<LocalNode>, message: &[u8]) -> Result<(), DecodeError> {
     match GenServerRequest::read(message) {
         GenServerRequest::Call { from, tag, request } => {
             let caller = Caller(from, Term::decode(tag)?);
@@ -183,7 +183,11 @@ fn handle_request(local_node: &Arc<LocalNode>, message: &[u8]) -> Result<(), Pro
 }
 
 /// Answers a `gen_server` call to `net_kernel` or `rex`.
-fn handle_call(local_node: &Arc<LocalNode>, caller: Caller, request: &[u8]) -> Result<(), Problem> {
+fn handle_call(
+    local_node: &Arc<LocalNode>,
+    caller: Caller,
+    request: &[u8],
+) -> Result<(), DecodeError> {
     let Some((name, mut parts)) = split_tagged_tuple(request) else {
         return Ok(());
     };
@@ -208,7 +212,7 @@ fn handle_call(local_node: &Arc<LocalNode>, caller: Caller, request: &[u8]) -> R
 }
 
 /// Runs the function of an `rpc:cast`, and discards its outcome. Ignores all other casts.
-fn handle_cast(local_node: &LocalNode, request: &[u8]) -> Result<(), Problem> {
+fn handle_cast(local_node: &LocalNode, request: &[u8]) -> Result<(), DecodeError> {
     if let Some((name, mut parts)) = split_tagged_tuple(request)
         && name == "cast"
     {
@@ -219,7 +223,7 @@ fn handle_cast(local_node: &LocalNode, request: &[u8]) -> Result<(), Problem> {
 }
 
 /// Answers `{From, features_request}`, with which `rpc` finds out whether a node supports `erpc`.
-fn handle_features_request(local_node: &Arc<LocalNode>, message: &[u8]) -> Result<(), Problem> {
+fn handle_features_request(local_node: &Arc<LocalNode>, message: &[u8]) -> Result<(), DecodeError> {
     let mut parts = Reader::new(message);
     parts.tuple()?;
     let Term::Pid(from) = Term::decode(parts.skip()?)? else {
@@ -237,7 +241,7 @@ fn handle_features_request(local_node: &Arc<LocalNode>, message: &[u8]) -> Resul
 }
 
 /// Reads the module, function, arguments and group leader of an `rpc` request.
-fn read_rpc_call(parts: &mut Reader<'_>) -> Result<RpcCall, Problem> {
+fn read_rpc_call(parts: &mut Reader<'_>) -> Result<RpcCall, DecodeError> {
     // The group leader, which gets the call's output, comes last in the request.
     let mut call = read_call(parts, None)?;
     if let Ok(Term::Pid(leader)) = Term::decode(parts.skip()?) {

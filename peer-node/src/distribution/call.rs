@@ -203,7 +203,7 @@ pub(super) fn encode_arguments<T: Serialize + ?Sized>(
 ) -> Result<Vec<u8>, Error> {
     let call_error = |kind, problem| Error::new(kind, "calling an Erlang function", problem);
     for name in [function.module, function.name] {
-        if let Some(problem) = term::too_long(name) {
+        if let Some(problem) = term::atom_length_error(name) {
             return Err(call_error(DetailedKind::BadArg, problem));
         }
     }

@@ -6,13 +6,13 @@
 //! of the tuple is the number of an [`operation`].
 //!
 //! Terms are read with a [`Reader`], whose `skip` returns the next whole term, still encoded.
-//! `Problem::Other` names what was expected instead of the term that was found.
+//! `DecodeError::Other` names what was expected instead of the term that was found.
 
 use peer_base::util::buffers;
 
 use self::operation as op;
 use super::handshake::CapabilityFlags;
-use crate::term::reader::{Problem, Reader, Token};
+use crate::term::reader::{DecodeError, Reader, Token};
 use crate::term::{Atom, Pid, Reference, Term, tag, writer};
 
 mod operation;
@@ -159,38 +159,38 @@ impl DistSpawnRequest {
     }
 }
 
-fn read_pid(parts: &mut Reader<'_>) -> Result<Pid, Problem> {
+fn read_pid(parts: &mut Reader<'_>) -> Result<Pid, DecodeError> {
     match Term::decode(parts.skip()?)? {
         Term::Pid(pid) => Ok(pid),
-        _ => Err(Problem::Other("a pid")),
+        _ => Err(DecodeError::Other("a pid")),
     }
 }
 
-fn read_reference(parts: &mut Reader<'_>) -> Result<Reference, Problem> {
+fn read_reference(parts: &mut Reader<'_>) -> Result<Reference, DecodeError> {
     match Term::decode(parts.skip()?)? {
         Term::Reference(reference) => Ok(reference),
-        _ => Err(Problem::Other("a reference")),
+        _ => Err(DecodeError::Other("a reference")),
     }
 }
 
-fn read_atom(parts: &mut Reader<'_>) -> Result<Atom, Problem> {
+fn read_atom(parts: &mut Reader<'_>) -> Result<Atom, DecodeError> {
     Ok(Atom::new(parts.atom()?.into_owned()))
 }
 
-fn read_pid_or_name(parts: &mut Reader<'_>) -> Result<PidOrName, Problem> {
+fn read_pid_or_name(parts: &mut Reader<'_>) -> Result<PidOrName, DecodeError> {
     match Term::decode(parts.skip()?)? {
         Term::Pid(pid) => Ok(PidOrName::Pid(pid)),
         Term::Atom(name) => Ok(PidOrName::Name(name)),
-        _ => Err(Problem::Other("a pid or a name")),
+        _ => Err(DecodeError::Other("a pid or a name")),
     }
 }
 
 /// Decodes a frame that is not a tick. Returns its control message and its payload, which is a term
 /// without the version byte. Returns `None` for a message that concerns no local process, such as a
 /// message to an alias.
-pub(crate) fn decode(frame: &[u8]) -> Result<Option<(DistMessage, Vec<u8>)>, Problem> {
+pub(crate) fn decode(frame: &[u8]) -> Result<Option<(DistMessage, Vec<u8>)>, DecodeError> {
     let [PASS_THROUGH, tag::VERSION, body @ ..] = frame else {
-        return Err(Problem::Other("a control message"));
+        return Err(DecodeError::Other("a control message"));
     };
 
     let mut body = Reader::new(body);
@@ -198,7 +198,7 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Option<(DistMessage, Vec<u8>)>, Pro
     let payload_after_tuple = match body.rest() {
         [] => &[],
         [tag::VERSION, payload @ ..] => payload,
-        _ => return Err(Problem::Other("a payload")),
+        _ => return Err(DecodeError::Other("a payload")),
     };
 
     let mut parts = Reader::new(control_tuple);
@@ -222,7 +222,10 @@ pub(crate) fn decode(frame: &[u8]) -> Result<Option<(DistMessage, Vec<u8>)>, Pro
 
 /// Reads the elements of a control tuple that follow the operation, but not a trace token or an
 /// exit reason at its end. Returns `None` for an operation that this node ignores.
-fn read_message(operation: u64, parts: &mut Reader<'_>) -> Result<Option<DistMessage>, Problem> {
+fn read_message(
+    operation: u64,
+    parts: &mut Reader<'_>,
+) -> Result<Option<DistMessage>, DecodeError> {
     let message = match operation {
         op::SEND | op::SEND_TT | op::SEND_SENDER | op::SEND_SENDER_TT => {
             let _unused_or_sender = parts.skip()?;
@@ -293,7 +296,7 @@ fn read_message(operation: u64, parts: &mut Reader<'_>) -> Result<Option<DistMes
 
 /// Reads the elements of a `SPAWN_REQUEST` after its operation code:
 /// `ReqId, From, GroupLeader, {Module, Function, Arity}, OptList`.
-fn read_spawn_request(parts: &mut Reader<'_>) -> Result<DistSpawnRequest, Problem> {
+fn read_spawn_request(parts: &mut Reader<'_>) -> Result<DistSpawnRequest, DecodeError> {
     let request = read_reference(parts)?;
     let from = read_pid(parts)?;
     let group_leader = read_pid(parts)?;
@@ -331,7 +334,7 @@ fn read_spawn_request(parts: &mut Reader<'_>) -> Result<DistSpawnRequest, Proble
 
 /// Reads the name of a spawn option. An option can be a tuple such as `{monitor, ..}`, whose
 /// sub-options concern only the other node.
-fn read_option_name(option: &[u8]) -> Result<Token<'_>, Problem> {
+fn read_option_name(option: &[u8]) -> Result<Token<'_>, DecodeError> {
     let mut reader = Reader::new(option);
     match reader.next()? {
         Token::Tuple(_) => reader.next(),

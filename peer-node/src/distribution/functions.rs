@@ -6,7 +6,7 @@
 //! `erpc:execute_cast(Module, Function, Arguments)` without a monitor.
 //!
 //! Terms are read with a [`Reader`], whose `skip` returns the next whole term, still encoded.
-//! `Problem::Other` names what was expected instead of the term that was found.
+//! `DecodeError::Other` names what was expected instead of the term that was found.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -16,7 +16,7 @@ use peer_base::util::buffers;
 use super::control::{DistSpawnRequest, MAX_FRAME_BYTES};
 use super::encoded::{atom, list, tuple};
 pub use crate::diag::error::Class;
-use crate::term::reader::{Problem, Reader, Token};
+use crate::term::reader::{DecodeError, Reader, Token};
 use crate::term::{Atom, Pid};
 
 /// The functions that other nodes can call.
@@ -146,7 +146,7 @@ pub(super) struct SpawnTask {
 
 impl SpawnTask {
     /// Reads the call from a spawn request. For a request of `erpc`, that is the wrapped call.
-    pub(super) fn new(spawn: &DistSpawnRequest, arguments: Vec<u8>) -> Result<Self, Problem> {
+    pub(super) fn new(spawn: &DistSpawnRequest, arguments: Vec<u8>) -> Result<Self, DecodeError> {
         let group_leader = Some(spawn.group_leader.clone());
         let Some(kind) = ErpcKind::of(spawn) else {
             let call = RpcCall {
@@ -164,7 +164,7 @@ impl SpawnTask {
         let mut reader = Reader::new(&arguments);
         let list_header = reader.next()?;
         if list_header != Token::List(kind.arity().into()) {
-            return Err(Problem::Other("the list of arguments of `erpc`"));
+            return Err(DecodeError::Other("the list of arguments of `erpc`"));
         }
         let erpc_tag = match kind {
             ErpcKind::Call => Some(reader.skip()?.to_vec()),
@@ -197,7 +197,7 @@ impl SpawnTask {
 pub(super) fn read_call(
     reader: &mut Reader<'_>,
     group_leader: Option<Pid>,
-) -> Result<RpcCall, Problem> {
+) -> Result<RpcCall, DecodeError> {
     Ok(RpcCall {
         module: Atom::new(reader.atom()?.into_owned()),
         function: Atom::new(reader.atom()?.into_owned()),
@@ -345,12 +345,12 @@ pub(super) fn decode_erpc_outcome(reason: &[u8]) -> RpcOutcome {
 }
 
 /// Reads `{0, Kind, Value}` or `{0, Kind, Value, Stack}`, where 0 is [`ERPC_TAG`].
-fn read_erpc_outcome(reason: &[u8]) -> Result<RpcOutcome, Problem> {
+fn read_erpc_outcome(reason: &[u8]) -> Result<RpcOutcome, DecodeError> {
     let mut reader = Reader::new(reason);
     let tuple_size = reader.tuple()?;
     let tag = reader.unsigned()?;
     if tag != 0 {
-        return Err(Problem::Other("an outcome"));
+        return Err(DecodeError::Other("an outcome"));
     }
 
     let kind = reader.atom()?;
@@ -360,7 +360,7 @@ fn read_erpc_outcome(reason: &[u8]) -> Result<RpcOutcome, Problem> {
         "throw" => Class::Throw,
         "exit" => Class::Exit,
         "error" => Class::Error,
-        _ => return Err(Problem::Other("an outcome")),
+        _ => return Err(DecodeError::Other("an outcome")),
     };
 
     let has_stack = tuple_size == 4;

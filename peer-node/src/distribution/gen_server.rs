@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::control::DistMessage;
 use super::encoded::{atom, term, tuple};
 use super::process_table::OutgoingSignal;
-use crate::term::reader::{Problem, Reader, Token};
+use crate::term::reader::{DecodeError, Reader, Token};
 use crate::term::{Atom, Pid, Reference, Term};
 
 /// The process that waits in `gen_server:call` or `GenServer.call`. OTP's `From`.
@@ -88,7 +88,7 @@ impl<'a> GenServerRequest<'a> {
 
     /// Reads the Erlang term `{'$gen_call', {From, Tag}, Request}` or `{'$gen_cast', Request}`. The
     /// tag and the request stay encoded: `skip` returns the bytes of the term that it passes.
-    fn read_call_or_cast(message: &'a [u8]) -> Result<Self, Problem> {
+    fn read_call_or_cast(message: &'a [u8]) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(message);
         let tuple_size = reader.tuple()?;
         let kind = reader.atom()?;
@@ -97,7 +97,7 @@ impl<'a> GenServerRequest<'a> {
             (3, "$gen_call") => {
                 reader.tuple()?;
                 let Term::Pid(from) = Term::decode(reader.skip()?)? else {
-                    return Err(Problem::Other("a pid"));
+                    return Err(DecodeError::Other("a pid"));
                 };
                 Ok(Self::Call {
                     from,
@@ -106,7 +106,7 @@ impl<'a> GenServerRequest<'a> {
                 })
             }
             (2, "$gen_cast") => Ok(Self::Cast(reader.skip()?)),
-            _ => Err(Problem::Other("a request")),
+            _ => Err(DecodeError::Other("a request")),
         }
     }
 }

@@ -191,7 +191,7 @@ impl Node {
         function: &str,
         arguments: &(impl Serialize + ?Sized),
     ) -> RemoteCall<T> {
-        let module = term::module(module);
+        let module = term::module_atom_name(module);
         let function = ErlangFunction::new(&module, function);
         let arguments = call::encode_arguments(function, arguments);
         RemoteCall::new(self.local_node.clone(), node, function, arguments)
@@ -210,7 +210,7 @@ impl Node {
         arguments: &(impl Serialize + ?Sized),
     ) -> Result<(), Error> {
         let node = Atom::new(node.to_owned());
-        let module = term::module(module);
+        let module = term::module_atom_name(module);
         let function = ErlangFunction::new(&module, function);
         let arguments = call::encode_arguments(function, arguments)?;
         self.local_node.prepare_to_send(&node).await?;
@@ -244,7 +244,7 @@ impl Node {
         name: &str,
         message: &(impl Serialize + ?Sized),
     ) -> Result<(), Error> {
-        if let Some(problem) = term::too_long(name) {
+        if let Some(problem) = term::atom_length_error(name) {
             return Err(Error::new(
                 DetailedKind::BadArg,
                 "sending a message",

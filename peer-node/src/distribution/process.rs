@@ -295,7 +295,7 @@ impl Process {
     /// ([`is_badarg`](Error::is_badarg)).
     pub async fn monitor_name(&self, node: &str, name: &str) -> Result<Reference, Error> {
         // The other node would reject the request as invalid, and close the connection.
-        if let Some(problem) = term::too_long(name) {
+        if let Some(problem) = term::atom_length_error(name) {
             return Err(Error::new(
                 DetailedKind::BadArg,
                 "monitoring a name",

@@ -16,7 +16,7 @@ use super::gen_server::split_tagged_tuple;
 use super::local_node::LocalNode;
 use super::process::Process;
 use super::process_table::{InboxEvent, OutgoingSignal};
-use crate::term::printed::Printed;
+use crate::term::printed::PrintRequest;
 use crate::term::reader::Reader;
 use crate::term::{self, Atom, Pid, Term};
 
@@ -79,8 +79,8 @@ fn parse_io_request(message: &[u8]) -> Option<IoRequest<'_>> {
 
 /// Serves an I/O request, and returns the encoded reply. Requests for input get `eof`.
 async fn serve_io_request(local_node: &Arc<LocalNode>, from: &Pid, request: &[u8]) -> Vec<u8> {
-    // `Printed::of` recognises the requests for output.
-    if let Some(printed) = Printed::of(request) {
+    // `PrintRequest::of` recognises the requests for output.
+    if let Some(printed) = PrintRequest::parse(request) {
         let Some(text) = text_to_print(local_node, &from.node, printed).await else {
             return error_reply("badarg");
         };
@@ -126,11 +126,11 @@ async fn serve_batch(local_node: &Arc<LocalNode>, from: &Pid, batch: &[u8]) -> V
 async fn text_to_print(
     local_node: &Arc<LocalNode>,
     node: &Atom,
-    printed: Printed<'_>,
+    printed: PrintRequest<'_>,
 ) -> Option<String> {
     match printed {
-        Printed::Text(chars) => term::characters(chars),
-        Printed::Result {
+        PrintRequest::Text(chars) => term::characters(chars),
+        PrintRequest::Result {
             module,
             function,
             arguments,

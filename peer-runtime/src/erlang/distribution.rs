@@ -22,7 +22,7 @@ use peer_node::distribution::{
     self, ErlangFunction, InboxEvent, NodeChange, NodeEvent, Process, RpcOutcome,
 };
 use peer_node::protocol::erlang::term_socket::TermSocket;
-use peer_node::term::reader::{Problem, Reader};
+use peer_node::term::reader::{DecodeError, Reader};
 use peer_node::term::{Atom, Pid, Term, writer};
 use tokio::sync::Mutex;
 
@@ -212,7 +212,7 @@ impl DistributionBridge {
         &mut self,
         process: &Process,
         message: &[u8],
-    ) -> Result<(), Problem> {
+    ) -> Result<(), DecodeError> {
         let mut parts = Reader::new(message);
         parts.tuple()?;
 
@@ -247,7 +247,7 @@ impl DistributionBridge {
     }
 
     /// Reads the rest of `{call, Seq, Module, Function, Arguments}`, and adds the call to `calls`.
-    fn start_call(&mut self, process: &Process, parts: &mut Reader<'_>) -> Result<(), Problem> {
+    fn start_call(&mut self, process: &Process, parts: &mut Reader<'_>) -> Result<(), DecodeError> {
         let Some(node) = self.node.clone() else {
             return Ok(());
         };

@@ -1,7 +1,7 @@
 //! The console of an Erlang node. The node sends requests to its origin to print output and to read
 //! input. See "The Erlang I/O Protocol" in the OTP documentation.
 //!
-//! An [`Incarnation`] is one run of a peer. [`Printed`] is a request for output: either the text,
+//! An [`Incarnation`] is one run of a peer. [`PrintRequest`] is a request for output: either the text,
 //! or a function that makes it.
 
 use std::collections::VecDeque;
@@ -12,7 +12,7 @@ use peer_base::util::io_thread;
 use peer_base::util::timeouts::{CALL_TIMEOUT, Deadline};
 use peer_node::distribution::encoded;
 use peer_node::protocol::wire::message::{self, ToPeer};
-use peer_node::term::printed::Printed;
+use peer_node::term::printed::PrintRequest;
 use peer_node::term::reader::Reader;
 use peer_node::term::{self, Atom, Term};
 
@@ -43,7 +43,7 @@ pub(super) fn handle_request(peer: &Arc<Incarnation>, payload: &[u8]) {
     // Fast path: most requests only print text, which does not need a separate task. If an earlier
     // request still holds the lock, this request takes the slow path and waits for its turn.
     if let Ok(_printing) = peer.erlang.io.print_lock.try_lock()
-        && let Some(Printed::Text(chars)) = Printed::of(reader.rest())
+        && let Some(PrintRequest::Text(chars)) = PrintRequest::parse(reader.rest())
         && let Some(text) = term::characters(chars)
     {
         peer.console.print(OutputSource::Console, text.as_bytes());
@@ -92,12 +92,12 @@ fn split_request(request: &Term) -> Option<(&str, &[Term])> {
 }
 
 /// Serves an output request, and returns the reply.
-async fn print(peer: &Incarnation, printed: Printed<'_>) -> Term {
+async fn print(peer: &Incarnation, printed: PrintRequest<'_>) -> Term {
     // Hold the lock while the node formats the text, so that later output stays behind it.
     let _printing = peer.erlang.io.print_lock.lock().await;
     let text = match printed {
-        Printed::Text(chars) => term::characters(chars),
-        Printed::Result {
+        PrintRequest::Text(chars) => term::characters(chars),
+        PrintRequest::Result {
             module,
             function,
             arguments,
@@ -138,7 +138,7 @@ async fn format_in_node(
 /// Serves an encoded request, and returns the reply. The protocol answers an unknown request with
 /// `{error, request}`.
 async fn serve(peer: &Arc<Incarnation>, request: &[u8]) -> Term {
-    if let Some(printed) = Printed::of(request) {
+    if let Some(printed) = PrintRequest::parse(request) {
         return print(peer, printed).await;
     }
     let Ok(request) = Term::decode(request) else {

@@ -3,7 +3,7 @@
 use peer_base::diag::location::Location;
 use peer_base::diag::reason::Reason;
 use peer_report::foreign::log_lines::{
-    Level, Logged, begins_record, pattern, structured, without_time,
+    LogLevel, ParsedLine, begins_record, message_pattern, parse_structured, without_time,
 };
 use peer_report::foreign::{backtraces, log_excerpts, log_groups, log_shapes, timestamps, titles};
 
@@ -25,9 +25,12 @@ pub fn logs(input: &[u8]) -> bool {
                 .is_none_or(|message| !message.to_string().contains('\n'))
         );
     }
-    assert_eq!(log_groups::sort(lines.iter().copied()).len(), lines.len());
-    assert!(backtraces::cut(&text).lines().count() <= lines.len());
-    assert!(log_shapes::in_newest_lines(lines.iter().copied()).len() <= lines.len());
+    assert_eq!(
+        log_groups::classify(lines.iter().copied()).len(),
+        lines.len()
+    );
+    assert!(backtraces::shorten(&text).lines().count() <= lines.len());
+    assert!(log_shapes::find_in_newest_lines(lines.iter().copied()).len() <= lines.len());
     assert!(exceptions_in_text(&text).iter().all(|it| !it.is_empty()));
     std::hint::black_box(log_excerpts::last_messages(&text));
     check_python_script(&text);
@@ -55,20 +58,23 @@ fn check_line(line: &str) -> bool {
     assert!(line.ends_with(without_time(line)));
     // These parsers are only checked for panics.
     std::hint::black_box((
-        structured(line),
+        parse_structured(line),
         begins_record(line),
-        titles::state(line),
-        timestamps::delay(line, std::time::UNIX_EPOCH),
+        titles::session_state(line),
+        timestamps::min_read_delay(line, std::time::UNIX_EPOCH),
     ));
 
-    let Logged { level, message, .. } = Logged::of(line);
-    if !matches!(level, Level::Error | Level::Warning) {
+    let ParsedLine { level, message, .. } = ParsedLine::parse(line);
+    if !matches!(level, LogLevel::Error | LogLevel::Warning) {
         return false;
     }
 
     assert!(!message.is_empty(), "{line:?}");
     // Messages that differ only in a number must have the same pattern.
-    assert_eq!(pattern(&format!("{message} 4711")), pattern(&message));
+    assert_eq!(
+        message_pattern(&format!("{message} 4711")),
+        message_pattern(&message)
+    );
     true
 }
 

@@ -32,8 +32,8 @@ pub(crate) fn is_spoken_by(exec: &Exec) -> bool {
     // The server is the first word that names an executable with this library.
     let server = words
         .filter_map(Elf::open)
-        .find(|elf| elf.has(FUNCTIONS_TABLE));
-    server.is_some_and(|elf| LEGACY_TABLES.iter().all(|table| elf.has(table)))
+        .find(|elf| elf.has_section(FUNCTIONS_TABLE));
+    server.is_some_and(|elf| LEGACY_TABLES.iter().all(|table| elf.has_section(table)))
 }
 
 /// Encodes `ToPeer::Boot` without the field `announces_crashes`.

@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use peer_report::facts::standing::{Port, Standing};
+use peer_report::facts::standing::{NodeStatus, Port};
 
 use super::PeerSnapshot;
 use crate::options::ReadyCondition;
@@ -13,7 +13,7 @@ use crate::state::{address, nickname};
 
 impl PeerSnapshot {
     /// Returns the peer's status, without its resource limits. Times count from `since`.
-    pub fn node_status(&self, since: Instant) -> Standing {
+    pub fn node_status(&self, since: Instant) -> NodeStatus {
         let first_ready_at = *self.peer.activities.first_ready_at.lock();
         let ready_at = match first_ready_at {
             Some(time) if !self.peer.identity.is_tool() => time.saturating_duration_since(since),
@@ -21,14 +21,14 @@ impl PeerSnapshot {
             Some(_) | None => Duration::ZERO,
         };
 
-        Standing {
+        NodeStatus {
             absence: self.absence(),
-            role: nickname::program_key(&self.peer.identity.options.given),
+            program_key: nickname::program_key(&self.peer.identity.options.given),
             ready_at,
             ip: Some(address::ip(&self.peer)),
             ports: self.ports(),
-            stops: self.stop_times(since),
-            ..Standing::of(self.id())
+            stop_times: self.stop_times(since),
+            ..NodeStatus::new(self.id())
         }
     }
 

@@ -47,7 +47,7 @@ impl CrashSite {
         if !matches!(*site, CrashSiteState::Unknown) {
             return;
         }
-        let Some(crash) = peer_inspect::of_crash(pid, notice) else {
+        let Some(crash) = peer_inspect::sample_crash(pid, notice) else {
             return;
         };
 
@@ -56,7 +56,7 @@ impl CrashSite {
         let (sender, receiver) = oneshot::channel();
         let thread = threads::spawn("peer-names", move || {
             // The send fails if the peer is gone.
-            let _ = sender.send(peer_inspect::describe(&crash));
+            let _ = sender.send(peer_inspect::describe_crash(&crash));
         });
         if thread.is_ok() {
             *site = CrashSiteState::Resolving(receiver);

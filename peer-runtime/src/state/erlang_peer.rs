@@ -90,7 +90,8 @@ impl ErlangPeer {
     /// Returns why Erlang would reject the name of `module` or `function`, or `None` if both are
     /// valid.
     pub(crate) fn name_problem(module: &str, function: &str) -> Option<String> {
-        term::too_long(&term::module(module)).or_else(|| term::too_long(function))
+        term::atom_length_error(&term::module_atom_name(module))
+            .or_else(|| term::atom_length_error(function))
     }
 
     pub(crate) fn append_arguments(

@@ -60,7 +60,7 @@ impl FaultBand {
             at: start - since,
             took,
             is_healed: ended_at.is_some(),
-            escapes: self.clock_escapes(),
+            clock_escapes: self.clock_escapes(),
         })
     }
 

@@ -1,7 +1,7 @@
 //! Runs in which a test calls `exit`.
 
 use support::Ran;
-use support::runs::{has_line, own, start, stock};
+use support::runs::{assert_has_line, own, start, stock};
 use support::suite::suite;
 
 /// Runs tests under `peer::main!()` without cargo, and waits until all their processes have ended.
@@ -13,7 +13,7 @@ fn directly(arguments: &[&str]) -> Ran {
 fn a_test_that_exits_the_process_fails() {
     let arguments = ["hanging::exits", "--ignored"];
     let [own, stock] = [own(&arguments), stock(&arguments)].map(|run| run.ended().failed());
-    has_line(&own.text(), &["hanging::exits", "std::process::exit"]);
+    assert_has_line(&own.text(), &["hanging::exits", "std::process::exit"]);
     stock.says(&["`hanging::exits` called std::process::exit and ended the run"]);
     for ran in [own, stock] {
         assert!(!ran.text().contains("test result"), "{}", ran.text());
@@ -39,7 +39,7 @@ fn crashing(tests: &[&str]) -> Ran {
     assert!(!ran.text().contains("test result"), "{}", ran.text());
     // The report has the failures that a summary would list, each once.
     ran.says(&["\nfailures so far:\n"]);
-    has_line(
+    assert_has_line(
         &ran.stdout,
         &["crashing::fails", "tests/suites/hanging/crashing.rs:"],
     );
@@ -95,7 +95,7 @@ fn the_panics_before_an_abort_are_printed() {
 #[test]
 fn an_exit_names_every_test_that_may_have_called_it() {
     let ran = directly(&["--ignored", "crashing::beside"]).failed();
-    has_line(
+    assert_has_line(
         &ran.stderr,
         &[
             "one of",

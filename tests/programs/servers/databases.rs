@@ -233,7 +233,7 @@ async fn reports_explain_failures() {
         "{}",
         ran.text()
     );
-    runs::has_line(
+    runs::assert_has_line(
         &ran.text().replace('_', " "),
         &["driven 4 crash", r#"relation "missing""#],
     );

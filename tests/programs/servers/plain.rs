@@ -105,7 +105,7 @@ async fn each_difference_to_a_tool_gets_one_line() {
         "`seed.sql`",
         "`_sqlx_migrations`",
     ] {
-        runs::has_line(&ran.text(), &[hint, "`migrate_with`"]);
+        runs::assert_has_line(&ran.text(), &[hint, "`migrate_with`"]);
     }
     assert_eq!(ran.text().matches("`migrate_with`").count(), 6);
     ran.says(&["of the database `postgres`, which the tests do not use"]);
@@ -132,7 +132,7 @@ async fn a_report_has_the_hint_but_no_error_of_a_first_attempt() {
     let text = run_with(&files, "CREATE TABLE _sqlx_migrations (); SELECT 1")
         .failed()
         .text();
-    runs::has_line(&text, &["`_sqlx_migrations`", "`migrate_with`"]);
+    runs::assert_has_line(&text, &["`_sqlx_migrations`", "`migrate_with`"]);
     assert!(!text.contains("inside a transaction block"), "{text}");
     assert!(!text.contains("of the template"), "{text}");
 }

@@ -7,7 +7,7 @@ use std::process::Stdio;
 use peer::prelude::*;
 use rustix::process::{Pid, kill_process};
 use support::installed::installed;
-use support::runs::nothing_is_left;
+use support::runs::wait_until_nothing_is_left;
 use support::*;
 
 use super::{cache, directory, postgres, under_runner};
@@ -152,7 +152,9 @@ async fn storm(moment: &str, victim: Victim) -> peer::Result {
     assert!(!victims.is_empty());
     victims.into_iter().for_each(kill);
 
-    within("the end of the run", move || nothing_is_left(&mark));
+    within("the end of the run", move || {
+        wait_until_nothing_is_left(&mark)
+    });
     runner.wait()?;
     for pid in &all {
         ended(*pid).await;

@@ -76,7 +76,7 @@ pub fn faults_in(schedule: impl AsRef<Path>) -> Vec<String> {
 
 /// Asserts that a nemesis failed because `node` went down for `reason`.
 #[track_caller]
-pub fn is_crash_under_nemesis(failure: &Failure, node: &Peer, reason: &Reason) {
+pub fn assert_crash_under_nemesis(failure: &Failure, node: &Peer, reason: &Reason) {
     let error = failure.error().downcast_ref();
     assert!(error.is_some_and(Error::is_returned), "{failure}");
 
@@ -91,7 +91,7 @@ pub fn is_crash_under_nemesis(failure: &Failure, node: &Peer, reason: &Reason) {
 /// Asserts that a nemesis failed because the cluster did not recover, and that its error has all of
 /// `parts`.
 #[track_caller]
-pub fn is_stall(failure: &Failure, parts: &[&str]) {
+pub fn assert_stall(failure: &Failure, parts: &[&str]) {
     let error = failure.error().downcast_ref();
     assert!(error.is_some_and(Error::is_timeout), "{failure}");
     says(failure, parts);

@@ -172,7 +172,7 @@ impl Run {
     }
 
     /// Sends SIGQUIT to the test executable below cargo, which then prints where its nodes are.
-    pub fn quit(&self) {
+    pub fn send_sigquit(&self) {
         let cargo = self.child.id();
         let children =
             std::fs::read_to_string(format!("/proc/{cargo}/task/{cargo}/children")).unwrap();
@@ -234,14 +234,14 @@ impl Run {
         let status = within("the end of the runner", move || child.wait()).unwrap();
         ran.code = status.code();
         within("the end of all processes of the run", move || {
-            nothing_is_left(&mark)
+            wait_until_nothing_is_left(&mark)
         });
         ran
     }
 }
 
 /// Waits until no process has the mark in its environment.
-pub fn nothing_is_left(mark: &str) {
+pub fn wait_until_nothing_is_left(mark: &str) {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -294,7 +294,7 @@ pub fn lines_with<'a>(text: &'a str, parts: &[&str]) -> Vec<&'a str> {
 /// Asserts that one line mentions all of `parts`. This finds a sentence by its data, whatever its
 /// wording is.
 #[track_caller]
-pub fn has_line(text: &str, parts: &[&str]) {
+pub fn assert_has_line(text: &str, parts: &[&str]) {
     assert!(
         !lines_with(text, parts).is_empty(),
         "no line has {parts:?} in:\n{text}"
@@ -316,10 +316,10 @@ pub fn says_where_they_were(ran: &Ran, suite: &str) {
         let name = format!("hanging::with_a_limit::{test}");
         // The name of the function begins in column 14.
         let location = format!("{line}14");
-        has_line(&text, &[&name, &location, "3s"]);
+        assert_has_line(&text, &[&name, &location, "3s"]);
     }
-    has_line(&text, &[&format!("{suite}::hanging::never_answers")]);
-    has_line(&text, &[ABANDONED_AFTER]);
+    assert_has_line(&text, &[&format!("{suite}::hanging::never_answers")]);
+    assert_has_line(&text, &[ABANDONED_AFTER]);
 }
 
 /// Waits until this many tests hang, interrupts them, and waits for the end of the run.

@@ -11,7 +11,7 @@ use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use peer_base::os::copy_descriptor;
 use peer_base::os::processes;
 use peer_base::os::procfs::{ProcDir, ProcFields};
-use peer_inspect::started;
+use peer_inspect::process_start_time;
 
 use crate::escapes::{self, EscapeReporter};
 use crate::formula::{ClockFormula, Nanos, SECOND};
@@ -122,7 +122,7 @@ impl WallTimers {
         }
 
         let mut timer = WallTimer {
-            process_start: started(pid),
+            process_start: process_start_time(pid),
             flags: call.flags,
             interval: call.interval,
             deadline: call.deadline,
@@ -154,7 +154,7 @@ impl WallTimers {
     pub(crate) fn follow(&mut self, formula: &ClockFormula, now: Nanos, escapes: &EscapeReporter) {
         for (descriptor, mut timer) in std::mem::take(&mut self.0) {
             let Descriptor { pid, fd } = descriptor;
-            if timer.due <= now || started(pid) != timer.process_start {
+            if timer.due <= now || process_start_time(pid) != timer.process_start {
                 continue;
             }
 

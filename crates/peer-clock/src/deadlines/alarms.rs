@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::io;
 
 use peer_base::os::processes::checked_pid;
-use peer_inspect::started;
+use peer_inspect::process_start_time;
 use rustix::process::{Signal, kill_process, test_kill_process};
 
 use crate::formula::{Nanos, SECOND};
@@ -51,7 +51,7 @@ impl Alarms {
         node_now: Nanos,
     ) -> io::Result<i64> {
         let pid = caller.pid();
-        let process_start = started(pid);
+        let process_start = process_start_time(pid);
         let previous = match self.0.get(&pid) {
             Some(alarm) if alarm.process_start == process_start => alarm.timer,
             _ => AlarmTimer::default(),
@@ -105,7 +105,7 @@ impl Alarms {
                 continue;
             }
 
-            if started(pid) == alarm.process_start
+            if process_start_time(pid) == alarm.process_start
                 && let Ok(pid) = checked_pid(pid)
             {
                 // The process may have ended since the check.

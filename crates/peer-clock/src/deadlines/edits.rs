@@ -1,6 +1,6 @@
 //! The changes that the tracer makes to the system calls of a node.
 //!
-//! Each change is an [`Editor`] for one thread. Its `edit` returns whether it wants to see further
+//! Each change is an [`SyscallEditor`] for one thread. Its `edit` returns whether it wants to see further
 //! calls of that thread.
 
 use std::io;
@@ -8,7 +8,9 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicI64};
 use std::sync::{Arc, Weak};
 
-use peer_inspect::{Editor, Moment, RESTART, RESTART_BY_ACTION, SystemCall};
+use peer_inspect::{
+    RESTART_BY_ACTION, RESTART_UNLESS_HANDLED, SyscallEditor, SyscallMoment, SystemCall,
+};
 use peer_seccomp::Answer;
 
 use super::timed_calls::{TimedCall, TimeoutForm};
@@ -41,13 +43,13 @@ pub(crate) struct ShortenWait {
     pub(crate) due: Nanos,
 }
 
-impl Editor for ShortenWait {
+impl SyscallEditor for ShortenWait {
     fn begin(&mut self, attached: io::Result<()>) {
         let escape = escapes::inaccessible_wait(self.timed_call.is_wall());
         self.request.report_unless_attached(&attached, escape);
     }
 
-    fn edit(&mut self, call: &mut SystemCall, _: Moment) -> bool {
+    fn edit(&mut self, call: &mut SystemCall, _: SyscallMoment) -> bool {
         let Some(ticket) = self.ticket.upgrade() else {
             return false;
         };
@@ -67,7 +69,7 @@ impl Editor for ShortenWait {
                         .restarted_with
                         .store(fraction.round_down(left), SeqCst);
                     call.number = timed_call.number;
-                    call.result = RESTART;
+                    call.result = RESTART_UNLESS_HANDLED;
                 }
             }
             _ => call.result = timed_call.timeout_result,
@@ -92,14 +94,14 @@ impl ProlongWait {
     /// Gives the thread the registers of its own call again, when the replacement returns.
     fn restore(&self, call: &mut SystemCall) {
         if call.is_interrupted() {
-            call.result = RESTART;
+            call.result = RESTART_UNLESS_HANDLED;
         }
         call.number = self.timed_call.number;
         call.arguments = self.timed_call.args;
     }
 }
 
-impl Editor for ProlongWait {
+impl SyscallEditor for ProlongWait {
     fn begin(&mut self, attached: io::Result<()>) {
         let Some(request) = &mut self.request else {
             return;
@@ -107,13 +109,13 @@ impl Editor for ProlongWait {
 
         request.report_unless_attached(&attached, escapes::inaccessible_wait(true));
         let answer = match attached {
-            Ok(()) => Answer::Value(RESTART),
+            Ok(()) => Answer::Value(RESTART_UNLESS_HANDLED),
             Err(_) => Answer::Continue,
         };
         request.answer(answer);
     }
 
-    fn edit(&mut self, call: &mut SystemCall, moment: Moment) -> bool {
+    fn edit(&mut self, call: &mut SystemCall, moment: SyscallMoment) -> bool {
         let is_current = self
             .ticket
             .upgrade()
@@ -129,8 +131,8 @@ impl Editor for ProlongWait {
         }
 
         match moment {
-            Moment::Return => was_interrupted_in_kernel(call),
-            Moment::Entry => {
+            SyscallMoment::Return => was_interrupted_in_kernel(call),
+            SyscallMoment::Entry => {
                 let replacement = self.timed_call.without_deadline();
                 call.number = replacement.number;
                 call.arguments = replacement.args;
@@ -151,14 +153,14 @@ pub(crate) struct CancelTimer {
     pub(crate) is_done: Arc<AtomicBool>,
 }
 
-impl Editor for CancelTimer {
+impl SyscallEditor for CancelTimer {
     fn begin(&mut self, attached: io::Result<()>) {
         if let Some(request) = self.request.take() {
             request.report_unless_attached(&attached, escapes::inaccessible_timer(true));
         }
     }
 
-    fn edit(&mut self, call: &mut SystemCall, _: Moment) -> bool {
+    fn edit(&mut self, call: &mut SystemCall, _: SyscallMoment) -> bool {
         const CANCELLED: i64 = -libc::ECANCELED as i64;
 
         let is_about_timer = call.arguments[0] as i32 == self.fd;

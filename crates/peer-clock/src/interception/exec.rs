@@ -8,7 +8,7 @@ use object::FileKind;
 use peer_base::os::processes;
 use peer_base::os::procfs::{self, ProcDir};
 use peer_base::util::mutex::Mutex;
-use peer_inspect::{Execution, NewProgram};
+use peer_inspect::{ExecHandler, NewProgram};
 use peer_seccomp::Answer;
 use tokio::sync::oneshot;
 
@@ -98,7 +98,7 @@ impl SuspendedExec {
     }
 }
 
-impl Execution for SuspendedExec {
+impl ExecHandler for SuspendedExec {
     fn release(&mut self, attached: io::Result<()>) {
         if attached.is_err() && self.caller.is_waiting() {
             self.conclude(attached);

@@ -118,7 +118,7 @@ impl SuspendedCall<'_> {
             Request::InterruptingHandler if debugged_node().is_some() => Ok(Some(Answer::Continue)),
             Request::InterruptingHandler => {
                 let request = self.tracer_request();
-                peer_inspect::guard(tid, move || drop(request));
+                peer_inspect::guard_suspended_calls(tid, move || drop(request));
                 Ok(None)
             }
             Request::Trace(target) => {
@@ -177,7 +177,7 @@ impl SuspendedCall<'_> {
                 request.answer(Answer::Continue);
             }
         };
-        peer_inspect::make_way(processes::pid_of_thread(target_tid), tid, answer);
+        peer_inspect::detach_for_other_tracer(processes::pid_of_thread(target_tid), tid, answer);
     }
 
     fn read_clock(&self, read: ClockRead) -> io::Result<Answer> {

@@ -10,10 +10,10 @@ use std::collections::HashSet;
 use std::fmt;
 use std::path::PathBuf;
 
-use peer_report::facts::disk::words::{RANGE_SYNC, pages};
+use peer_report::facts::disk::words::{RANGE_SYNC_NOTE, format_pages};
 
 use super::snapshot::{Loss, Snapshot};
-use super::versions::{Reshaping, Versions};
+use super::versions::{FileVersions, Reshaping};
 
 /// The maximum number of files, and of name changes, that the text lists.
 const MAX_LISTED: usize = 20;
@@ -21,12 +21,12 @@ const MAX_LISTED: usize = 20;
 /// The description of one crash state. `Display` writes an indented line for each change, and
 /// begins each line with a line break.
 #[derive(Clone, Debug)]
-pub struct Account {
+pub struct CrashDescription {
     /// The unsynced name changes, which a power loss keeps or loses together.
     name_changes: Vec<NameChange>,
     loses_names: bool,
     /// The files with a loss come first.
-    files: Vec<FileAccount>,
+    files: Vec<FileDescription>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -43,7 +43,7 @@ enum NameChange {
 
 /// What a crash state has kept and lost of the content of one file.
 #[derive(Clone, Debug)]
-struct FileAccount {
+struct FileDescription {
     path: PathBuf,
     /// Whether the node has removed or replaced the file, so that its path may also name a newer
     /// file.
@@ -62,10 +62,10 @@ struct FileAccount {
     has_range_sync: bool,
 }
 
-impl Account {
+impl CrashDescription {
     pub fn new(snapshot: &Snapshot, losses: &[Loss]) -> Self {
         let mut files: Vec<_> = (0..snapshot.files.len())
-            .filter_map(|file| FileAccount::new(snapshot, file, losses))
+            .filter_map(|file| FileDescription::new(snapshot, file, losses))
             .collect();
         files.sort_by_key(|file| !file.has_loss());
 
@@ -85,7 +85,7 @@ impl Account {
 
 /// Returns the unsynced name changes of one file. A path that the file has lost and a path that it
 /// has gained together count as a rename.
-fn name_changes(file: &Versions) -> Vec<NameChange> {
+fn name_changes(file: &FileVersions) -> Vec<NameChange> {
     let mut old_paths = paths_missing_from(&file.written.paths, &file.synced.paths);
     let mut new_paths = paths_missing_from(&file.synced.paths, &file.written.paths);
 
@@ -126,7 +126,7 @@ fn join_replacements(changes: Vec<NameChange>) -> Vec<NameChange> {
         .collect()
 }
 
-impl FileAccount {
+impl FileDescription {
     /// Returns `None` if the content was synced, or if the file does not exist after the losses.
     fn new(snapshot: &Snapshot, file: usize, losses: &[Loss]) -> Option<Self> {
         let versions = &snapshot.files[file];
@@ -185,20 +185,20 @@ impl FileAccount {
         }
 
         if !self.dropped_pages.is_empty() {
-            let dropped = pages(&self.dropped_pages);
+            let dropped = format_pages(&self.dropped_pages);
             clauses.push(format!("lost {dropped} in a failed sync"));
         }
         if !self.lost_pages.is_empty() {
-            clauses.push(format!("lost {}", pages(&self.lost_pages)));
+            clauses.push(format!("lost {}", format_pages(&self.lost_pages)));
         }
         if !self.kept_pages.is_empty() {
-            clauses.push(format!("kept {}", pages(&self.kept_pages)));
+            clauses.push(format!("kept {}", format_pages(&self.kept_pages)));
         }
         if let Some(clause) = self.length_clause() {
             clauses.push(clause);
         }
         if self.has_range_sync && self.has_loss() {
-            clauses.push(RANGE_SYNC.to_owned());
+            clauses.push(RANGE_SYNC_NOTE.to_owned());
         }
         clauses
     }
@@ -225,7 +225,7 @@ impl FileAccount {
     }
 }
 
-impl fmt::Display for Account {
+impl fmt::Display for CrashDescription {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for file in self.files.iter().take(MAX_LISTED) {
             write!(f, "\n  {file}")?;
@@ -258,7 +258,7 @@ impl fmt::Display for NameChange {
     }
 }
 
-impl fmt::Display for FileAccount {
+impl fmt::Display for FileDescription {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_removed {
             f.write_str("the old ")?;

@@ -13,9 +13,9 @@ use std::time::SystemTime;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// The size of a page in bytes. A power loss keeps or loses a page as a whole.
-pub const PAGE: u64 = 4096;
+pub const PAGE_SIZE: u64 = 4096;
 /// [`PAGE`] as a `usize`, for the lengths of buffers.
-pub const PAGE_BYTES: usize = PAGE as usize;
+pub const PAGE_BYTES: usize = PAGE_SIZE as usize;
 
 static ZERO_PAGE: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
 
@@ -28,7 +28,7 @@ type Chunk = Vec<Option<Arc<[u8]>>>;
 
 /// The bytes and the modification time of a file. All bytes beyond the length are zero.
 #[derive(Clone, Default)]
-pub struct Content {
+pub struct FileContent {
     length: u64,
     /// The key is the number of a chunk's first page, divided by `PAGES_PER_CHUNK`.
     chunks: Arc<BTreeMap<u64, Arc<Chunk>>>,
@@ -37,14 +37,14 @@ pub struct Content {
     pub(crate) modified: Option<SystemTime>,
 }
 
-impl Content {
+impl FileContent {
     pub(crate) fn length(&self) -> u64 {
         self.length
     }
 
     /// Returns the memory that the pages use, in bytes.
     pub(crate) fn memory_size(&self) -> u64 {
-        self.stored_page_count * PAGE
+        self.stored_page_count * PAGE_SIZE
     }
 
     /// Returns a whole page, padded with zeros.
@@ -54,7 +54,10 @@ impl Content {
 
     /// Returns the part of a page that lies within the file.
     pub(crate) fn page(&self, number: u64) -> &[u8] {
-        let length = self.length.saturating_sub(number * PAGE).min(PAGE);
+        let length = self
+            .length
+            .saturating_sub(number * PAGE_SIZE)
+            .min(PAGE_SIZE);
         &self.padded_page(number)[..length as usize]
     }
 
@@ -66,7 +69,7 @@ impl Content {
 
     /// Overwrites the start of a page, as far as it lies within the file. Returns whether the page
     /// has changed.
-    pub fn write(&mut self, number: u64, bytes: &[u8]) -> bool {
+    pub fn write_page(&mut self, number: u64, bytes: &[u8]) -> bool {
         let old_bytes = self.page(number);
         let count = old_bytes.len().min(bytes.len());
         let new_bytes = &bytes[..count];
@@ -138,10 +141,10 @@ impl Content {
 
         if is_truncation {
             // The bytes beyond the new end must become zeros, also those within the last page.
-            let last_page = length / PAGE;
+            let last_page = length / PAGE_SIZE;
             let remaining_bytes = self.page(last_page).to_vec();
             self.clear_pages(last_page..u64::MAX);
-            self.write(last_page, &remaining_bytes);
+            self.write_page(last_page, &remaining_bytes);
         }
     }
 
@@ -186,7 +189,7 @@ impl Serialize for Bytes<'_> {
 
 /// The stored form is a tuple: the length, the modification time, and the number and the bytes of
 /// each page that is not all zeros.
-impl Serialize for Content {
+impl Serialize for FileContent {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let pages: Vec<_> = self
             .stored_pages(0..u64::MAX)
@@ -199,7 +202,7 @@ impl Serialize for Content {
     }
 }
 
-impl<'de> Deserialize<'de> for Content {
+impl<'de> Deserialize<'de> for FileContent {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let (length, modified, pages): (u64, _, Vec<(u64, &[u8])>) =
             Deserialize::deserialize(deserializer)?;
@@ -210,10 +213,10 @@ impl<'de> Deserialize<'de> for Content {
             ..Self::default()
         };
         for (number, page) in pages {
-            if number >= length.div_ceil(PAGE) || page.len() != PAGE_BYTES {
+            if number >= length.div_ceil(PAGE_SIZE) || page.len() != PAGE_BYTES {
                 return Err(de::Error::custom("a page does not fit its file"));
             }
-            content.write(number, page);
+            content.write_page(number, page);
         }
         Ok(content)
     }

@@ -31,9 +31,9 @@ use std::collections::HashSet;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
 
-use super::content::PAGE;
+use super::content::PAGE_SIZE;
 use super::snapshot::{Loss, Snapshot};
-use super::versions::Versions;
+use super::versions::FileVersions;
 
 /// With more unsynced pages than this, two seeds so rarely give the same state that a plan does not
 /// compare their states.
@@ -79,12 +79,12 @@ impl Recipe {
                     Loss::Length { .. } => lengths,
                     Loss::Page { .. } => pages,
                 };
-                snapshot.unsynced().filter(is_lost).collect()
+                snapshot.all_losses().filter(is_lost).collect()
             }
             Self::Only(loss) => vec![loss],
             Self::Seeded(seed) => draw_losses(snapshot, &mut StableRng::new(seed)),
         };
-        snapshot.effective(losses)
+        snapshot.effective_losses(losses)
     }
 
     /// Returns up to `limit` recipes for different states. The synced and the written state come
@@ -158,7 +158,7 @@ impl RandomRecipes {
     fn new(snapshot: &Snapshot, seed: u64) -> Self {
         Self {
             rng: StableRng::new(seed),
-            single_losses: snapshot.unsynced().collect(),
+            single_losses: snapshot.all_losses().collect(),
             is_single_loss_next: true,
         }
     }
@@ -238,12 +238,12 @@ fn draw_losses(snapshot: &Snapshot, rng: &mut StableRng) -> Vec<Loss> {
 
 /// Draws the length of a file that loses its written length: either a page boundary within its
 /// append, or its synced length.
-fn draw_length(versions: &Versions, rng: &mut StableRng) -> u64 {
+fn draw_length(versions: &FileVersions, rng: &mut StableRng) -> u64 {
     let boundaries = versions.append_boundaries();
     if !boundaries.is_empty() && rng.one_in(2) {
         let count = (boundaries.end - boundaries.start) as usize;
         let page = boundaries.start + rng.below(count) as u64;
-        page * PAGE
+        page * PAGE_SIZE
     } else {
         versions.synced.content.length()
     }

@@ -11,11 +11,11 @@ pub struct Recording {
     /// A point for each recorded sync, and a last one for the end of the workload.
     pub points: Vec<CrashPoint>,
     /// The number of all syncs, including those that could not be recorded.
-    pub syncs: usize,
+    pub sync_count: usize,
     /// A file that the node has synced outside its directory.
     pub synced_outside: Option<PathBuf>,
     /// A file that the node writes with `O_SYNC` or a similar flag.
-    pub exempt: Option<PathBuf>,
+    pub exempt_path: Option<PathBuf>,
 }
 
 /// A moment at which the power could fail.

@@ -28,13 +28,13 @@
 
 use std::path::{Path, PathBuf};
 
-use super::content::{Content, PAGE};
+use super::content::{FileContent, PAGE_SIZE};
 use super::state::{DiskState, Entry};
-use super::versions::Versions;
+use super::versions::FileVersions;
 
 /// The files of a disk, in an order that depends only on their paths.
 pub struct Snapshot {
-    pub(crate) files: Vec<Versions>,
+    pub(crate) files: Vec<FileVersions>,
     /// The indices of the files whose content has an unsynced change.
     changed_indices: Vec<usize>,
     pub(super) has_unsynced_names: bool,
@@ -65,11 +65,11 @@ impl Loss {
 }
 
 impl Snapshot {
-    pub fn new(files: Vec<Versions>) -> Self {
+    pub fn new(files: Vec<FileVersions>) -> Self {
         let changed_indices = (0..files.len())
             .filter(|&file| files[file].has_unsynced_content())
             .collect();
-        let has_unsynced_names = files.iter().any(Versions::has_unsynced_names);
+        let has_unsynced_names = files.iter().any(FileVersions::has_unsynced_names);
 
         Self {
             files,
@@ -79,14 +79,14 @@ impl Snapshot {
     }
 
     /// Returns the files whose content has an unsynced change, with their indices.
-    pub(super) fn changed_files(&self) -> impl Iterator<Item = (usize, &Versions)> {
+    pub(super) fn changed_files(&self) -> impl Iterator<Item = (usize, &FileVersions)> {
         self.changed_indices
             .iter()
             .map(|&file| (file, &self.files[file]))
     }
 
     /// Returns a loss for each unsynced change, in sorted order.
-    pub fn unsynced(&self) -> impl Iterator<Item = Loss> {
+    pub fn all_losses(&self) -> impl Iterator<Item = Loss> {
         let names = self.has_unsynced_names.then_some(Loss::Names);
         let reshapings = self
             .changed_files()
@@ -124,7 +124,7 @@ impl Snapshot {
     }
 
     /// Returns a file on which the node has called `sync_file_range` since its last sync.
-    pub fn range_synced(&self) -> Option<&Path> {
+    pub fn range_synced_file(&self) -> Option<&Path> {
         self.files
             .iter()
             .filter(|file| file.has_range_sync)
@@ -135,7 +135,7 @@ impl Snapshot {
     /// Sorts the losses, and removes those without an effect on the state: the losses of a file
     /// that has no name, the lengths and pages of a file whose reshaping is lost, and the pages
     /// whose changes lie beyond the end of their file.
-    pub fn effective(&self, mut losses: Vec<Loss>) -> Vec<Loss> {
+    pub fn effective_losses(&self, mut losses: Vec<Loss>) -> Vec<Loss> {
         losses.sort_unstable();
         losses
             .iter()
@@ -161,8 +161,10 @@ impl Snapshot {
 
     /// Whether an unsynced page has a change before the end that the file has after the losses.
     pub(super) fn is_change_visible(&self, file: usize, page: u64, losses: &[Loss]) -> bool {
-        let bytes_until_end = self.length_after(file, losses).saturating_sub(page * PAGE);
-        if bytes_until_end >= PAGE {
+        let bytes_until_end = self
+            .length_after(file, losses)
+            .saturating_sub(page * PAGE_SIZE);
+        if bytes_until_end >= PAGE_SIZE {
             return true;
         }
 
@@ -173,7 +175,7 @@ impl Snapshot {
     }
 
     /// If `loss` cuts an append short, returns the loss of only the last page of that append.
-    pub fn mildest(&self, loss: Loss) -> Option<Loss> {
+    pub fn mildest_length_loss(&self, loss: Loss) -> Option<Loss> {
         let Loss::Length { file, .. } = loss else {
             return None;
         };
@@ -181,7 +183,7 @@ impl Snapshot {
         let last_page = self.files[file].append_boundaries().next_back()?;
         Some(Loss::Length {
             file,
-            length: last_page * PAGE,
+            length: last_page * PAGE_SIZE,
         })
     }
 
@@ -211,7 +213,7 @@ impl Snapshot {
     }
 
     /// Returns the content of a file after the losses.
-    pub(crate) fn content_after(&self, file: usize, losses: &[Loss]) -> Content {
+    pub(crate) fn content_after(&self, file: usize, losses: &[Loss]) -> FileContent {
         let versions = &self.files[file];
         if let Some(reshaping) = &versions.reshaping
             && (Loss::Reshaping { file }).is_in(losses)
@@ -227,7 +229,7 @@ impl Snapshot {
             if (Loss::Page { file, page }).is_in(losses) {
                 continue;
             }
-            let has_changed = content.write(page, written.page(page));
+            let has_changed = content.write_page(page, written.page(page));
             if has_changed {
                 content.modified = written.modified;
             }
@@ -236,7 +238,7 @@ impl Snapshot {
     }
 
     /// Returns the whole disk after the losses.
-    pub fn state(&self, losses: &[Loss]) -> DiskState {
+    pub fn state_after(&self, losses: &[Loss]) -> DiskState {
         let mut entries = Vec::new();
         for (file, versions) in self.files.iter().enumerate() {
             let paths = self.paths_after(file, losses);

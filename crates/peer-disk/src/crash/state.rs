@@ -13,7 +13,7 @@ use std::path::{Component, Path};
 use rustix::fs::XattrFlags;
 use serde::{Deserialize, Serialize};
 
-use super::content::{Content, PAGE};
+use super::content::{FileContent, PAGE_SIZE};
 
 /// One crash state, with the names, the attributes and the content of each of its files.
 #[derive(Clone, Serialize, Deserialize)]
@@ -27,14 +27,14 @@ pub struct DiskState {
 pub(super) struct Entry {
     /// One relative path for each hard link.
     pub paths: Vec<OsString>,
-    pub attributes: Attributes,
-    pub content: Content,
+    pub attributes: FileAttributes,
+    pub content: FileContent,
 }
 
 /// The metadata of a file. A power loss does not roll it back.
 #[derive(Clone, Serialize, Deserialize)]
-pub struct Attributes {
-    pub kind: Kind,
+pub struct FileAttributes {
+    pub kind: FileKind,
     pub mode: u32,
     pub user: u32,
     pub group: u32,
@@ -43,7 +43,7 @@ pub struct Attributes {
 }
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Kind {
+pub enum FileKind {
     File,
     Directory,
     /// A symbolic link with this target.
@@ -85,11 +85,11 @@ impl DiskState {
     }
 
     /// Creates the files in the empty directory `root`.
-    pub fn write(&self, root: &Path) -> io::Result<()> {
+    pub fn write_into(&self, root: &Path) -> io::Result<()> {
         let mut entries: Vec<&Entry> = self
             .entries
             .iter()
-            .filter(|entry| entry.attributes.kind != Kind::Special && !entry.paths.is_empty())
+            .filter(|entry| entry.attributes.kind != FileKind::Special && !entry.paths.is_empty())
             .collect();
         // All directories come first, because the hard links of a file can be in any of them.
         entries.sort_by_key(|entry| !entry.is_directory());
@@ -108,15 +108,15 @@ impl DiskState {
 
 impl Entry {
     fn is_directory(&self) -> bool {
-        self.attributes.kind == Kind::Directory
+        self.attributes.kind == FileKind::Directory
     }
 
     /// Creates the entry at its first path below `root`, and a hard link at each other path.
     fn create(&self, root: &Path) -> io::Result<()> {
         let path = root.join(&self.paths[0]);
         match &self.attributes.kind {
-            Kind::Directory => fs::create_dir(&path)?,
-            Kind::Symlink(target) => symlink(target, &path)?,
+            FileKind::Directory => fs::create_dir(&path)?,
+            FileKind::Symlink(target) => symlink(target, &path)?,
             _ => write_file(&self.content, &path)?,
         }
 
@@ -128,11 +128,11 @@ impl Entry {
 }
 
 /// Creates a file with this content. Its pages of zeros become holes.
-fn write_file(content: &Content, path: &Path) -> io::Result<()> {
+fn write_file(content: &FileContent, path: &Path) -> io::Result<()> {
     let file = File::create_new(path)?;
     file.set_len(content.length())?;
     for page in content.stored_pages(0..u64::MAX) {
-        file.write_all_at(content.page(page), page * PAGE)?;
+        file.write_all_at(content.page(page), page * PAGE_SIZE)?;
     }
 
     if let Some(modified) = content.modified {
@@ -141,13 +141,13 @@ fn write_file(content: &Content, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-impl Attributes {
+impl FileAttributes {
     /// Gives the file at `path` this owner, this mode and these extended attributes.
     fn apply(&self, path: &Path) -> io::Result<()> {
         // Only root can give a file away. An ordinary user's nodes run as that user, who owns the
         // file already.
         let _ = lchown(path, Some(self.user), Some(self.group));
-        if matches!(self.kind, Kind::Symlink(_)) {
+        if matches!(self.kind, FileKind::Symlink(_)) {
             return Ok(());
         }
 

@@ -8,33 +8,33 @@ use rand::{RngExt, SeedableRng};
 use super::*;
 
 /// An empty path means that the file has no name.
-fn version(path: &str, bytes: &[u8]) -> Version {
-    let mut content = Content::default();
+fn version(path: &str, bytes: &[u8]) -> FileVersion {
+    let mut content = FileContent::default();
     content.set_length(bytes.len() as u64);
     for (page, bytes) in (0..).zip(bytes.chunks(PAGE_BYTES)) {
-        content.write(page, bytes);
+        content.write_page(page, bytes);
     }
 
     let mut paths = Vec::new();
     if !path.is_empty() {
         paths.push(path.into());
     }
-    Version { paths, content }
+    FileVersion { paths, content }
 }
 
 /// Takes the path and the bytes of the synced version, and those of the written version.
 fn file(
     (synced_path, synced_bytes): (&str, &[u8]),
     (written_path, written_bytes): (&str, &[u8]),
-) -> Versions {
-    let attributes = Attributes {
-        kind: Kind::File,
+) -> FileVersions {
+    let attributes = FileAttributes {
+        kind: FileKind::File,
         mode: 0o600,
         user: 0,
         group: 0,
         extended: Vec::new(),
     };
-    Versions::new(
+    FileVersions::new(
         attributes,
         version(synced_path, synced_bytes),
         version(written_path, written_bytes),
@@ -52,8 +52,8 @@ fn overwritten(pages: usize) -> Snapshot {
     changed(&vec![1; pages * PAGE_BYTES], &vec![2; pages * PAGE_BYTES])
 }
 
-fn bytes(content: &Content) -> Vec<u8> {
-    let page_count = content.length().div_ceil(PAGE);
+fn bytes(content: &FileContent) -> Vec<u8> {
+    let page_count = content.length().div_ceil(PAGE_SIZE);
     let pages: Vec<&[u8]> = (0..page_count).map(|page| content.page(page)).collect();
     pages.concat()
 }
@@ -62,7 +62,7 @@ fn bytes(content: &Content) -> Vec<u8> {
 fn planned(snapshot: &Snapshot) -> Vec<Vec<u8>> {
     let mut contents = Vec::new();
     for recipe in Recipe::plan(snapshot, 1, 64) {
-        let DiskState { entries } = snapshot.state(&recipe.losses(snapshot));
+        let DiskState { entries } = snapshot.state_after(&recipe.losses(snapshot));
         let db = entries.iter().find(|entry| entry.paths == ["db"]).unwrap();
         contents.push(bytes(&db.content));
     }
@@ -140,7 +140,7 @@ fn a_truncation_clears_the_bytes_beyond_it_in_one_copy_only() {
     assert!(bytes(&copy) == [vec![1; 5000], vec![0; (2 << 20) - 5000]].concat());
     assert_eq!(
         (copy.memory_size(), original.memory_size()),
-        (2 * PAGE, 3 << 20)
+        (2 * PAGE_SIZE, 3 << 20)
     );
     assert_eq!(copy.pages_changed_since(&original), Vec::from_iter(1..512));
 }
@@ -155,7 +155,9 @@ fn a_seed_gives_the_same_tear_in_every_release() {
     ];
     let snapshot = Snapshot::new(files);
     let text: String = (1..5)
-        .map(|seed| Account::new(&snapshot, &Recipe::Seeded(seed).losses(&snapshot)).to_string())
+        .map(|seed| {
+            CrashDescription::new(&snapshot, &Recipe::Seeded(seed).losses(&snapshot)).to_string()
+        })
         .collect();
     let pinned = r#"
   "db" lost pages 0, 4-5; kept pages 1-3, 6-7; kept its truncation from 40000 to 30000 bytes

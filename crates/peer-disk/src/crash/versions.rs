@@ -4,16 +4,16 @@ use std::mem;
 use std::ops::Range;
 use std::path::PathBuf;
 
-use super::content::{Content, PAGE};
-use super::state::Attributes;
+use super::content::{FileContent, PAGE_SIZE};
+use super::state::FileAttributes;
 
 /// The names and the content of a file. A directory or a symbolic link has an empty content.
 #[derive(Clone, Default)]
-pub struct Version {
+pub struct FileVersion {
     /// Sorted, and relative to the peer's directory. A file that does not exist in this version has
     /// no path.
     pub paths: Vec<PathBuf>,
-    pub content: Content,
+    pub content: FileContent,
 }
 
 /// A change after which the pages of a file no longer correspond to its synced pages. No real disk
@@ -30,17 +30,17 @@ pub enum Reshaping {
 pub(super) struct UnsyncedReshaping {
     pub(super) kind: Reshaping,
     /// The content at the last sync, which the file has after a loss of the reshaping.
-    pub(super) content_before: Content,
+    pub(super) content_before: FileContent,
 }
 
 /// One file as the node has synced it, and as the node has written it.
-pub struct Versions {
-    pub(super) attributes: Attributes,
+pub struct FileVersions {
+    pub(super) attributes: FileAttributes,
     /// If this is set, `synced.content` is not the content at the last sync. It is the least that a
     /// power loss leaves if it keeps the reshaping, and the other unsynced changes build on it.
     pub(super) reshaping: Option<UnsyncedReshaping>,
-    pub(crate) synced: Version,
-    pub(crate) written: Version,
+    pub(crate) synced: FileVersion,
+    pub(crate) written: FileVersion,
     /// The pages in which `written` differs from `synced`, in ascending order.
     pub(super) unsynced_pages: Vec<u64>,
     /// Whether the node has called `sync_file_range` on the file since its last sync.
@@ -49,12 +49,12 @@ pub struct Versions {
     pub(crate) dropped_pages: Vec<u64>,
 }
 
-impl Versions {
+impl FileVersions {
     /// `reshaping` says how the node has reshaped the file since its last sync.
     pub fn new(
-        attributes: Attributes,
-        mut synced: Version,
-        written: Version,
+        attributes: FileAttributes,
+        mut synced: FileVersion,
+        written: FileVersion,
         reshaping: Option<Reshaping>,
     ) -> Self {
         // An empty synced file has no pages that a power loss could mix with the new ones.
@@ -63,7 +63,7 @@ impl Versions {
             && synced.content.length() > 0
         {
             let content_after = match kind {
-                Reshaping::Emptying => Content::default(),
+                Reshaping::Emptying => FileContent::default(),
                 // A shift saves the writes before it. It is not known which writes those were, so
                 // all of them count as saved.
                 Reshaping::Shift => written.content.clone(),
@@ -106,8 +106,8 @@ impl Versions {
     /// `ftruncate` or `fallocate`, which leaves no length in between. The result is then empty.
     pub(super) fn append_boundaries(&self) -> Range<u64> {
         let written_length = self.written.content.length();
-        let first_page = self.synced.content.length() / PAGE + 1;
-        let end_page = written_length.div_ceil(PAGE);
+        let first_page = self.synced.content.length() / PAGE_SIZE + 1;
+        let end_page = written_length.div_ceil(PAGE_SIZE);
 
         // A page beyond the synced length is an unsynced page unless it is all zeros.
         let earlier_pages = self
@@ -116,7 +116,7 @@ impl Versions {
         let appended_pages = (self.unsynced_pages.len() - earlier_pages) as u64;
         let has_data_in_each_page = first_page + appended_pages == end_page;
 
-        if has_data_in_each_page && !written_length.is_multiple_of(PAGE) {
+        if has_data_in_each_page && !written_length.is_multiple_of(PAGE_SIZE) {
             first_page..end_page
         } else {
             0..0

@@ -10,7 +10,7 @@ use peer_base::os::procfs;
 use rustix::fs::Advice;
 
 /// The only size of a page, in bytes, with which this module works.
-const PAGE: u64 = 4096;
+const PAGE_SIZE: u64 = 4096;
 
 /// The number of the system call `cachestat` of Linux 6.5. It is the same on all architectures.
 const SYS_CACHESTAT: libc::c_long = 451;
@@ -49,8 +49,8 @@ impl<'a> PageCache<'a> {
         // SAFETY: `sysconf` accepts any name.
         let page_size = unsafe { libc::sysconf(libc::_SC_PAGESIZE) };
         let is_supported = file_system.f_type == libc::EXT4_SUPER_MAGIC
-            && file_system.f_bsize as u64 == PAGE
-            && page_size as u64 == PAGE;
+            && file_system.f_bsize as u64 == PAGE_SIZE
+            && page_size as u64 == PAGE_SIZE;
         if !is_supported {
             return None;
         }
@@ -63,8 +63,8 @@ impl<'a> PageCache<'a> {
     fn count_pages(self, pages: &Range<u64>) -> io::Result<PageCounts> {
         let fd = self.file.as_raw_fd();
         let range = ByteRange {
-            offset: pages.start * PAGE,
-            length: (pages.end - pages.start) * PAGE,
+            offset: pages.start * PAGE_SIZE,
+            length: (pages.end - pages.start) * PAGE_SIZE,
         };
         let mut counts = PageCounts::default();
 
@@ -128,8 +128,8 @@ impl<'a> PageCache<'a> {
 
         // To `fadvise`, the length 0 would mean the whole rest of the file.
         for range in ranges.iter().filter(|range| !range.is_empty()) {
-            let length = NonZeroU64::new((range.end - range.start) * PAGE);
-            rustix::fs::fadvise(self.file, range.start * PAGE, length, Advice::DontNeed)?;
+            let length = NonZeroU64::new((range.end - range.start) * PAGE_SIZE);
+            rustix::fs::fadvise(self.file, range.start * PAGE_SIZE, length, Advice::DontNeed)?;
         }
         Ok(())
     }

@@ -26,7 +26,8 @@ use super::live_tree::{self, Listing};
 use super::mirror::DISK_CAPACITY;
 use super::names::{DurableNames, InodeTree};
 use crate::crash::{
-    Account, Attributes, Kind, Loss, Recipe, Reshaping, Snapshot, Version, Versions,
+    CrashDescription, FileAttributes, FileKind, FileVersion, FileVersions, Loss, Recipe, Reshaping,
+    Snapshot,
 };
 use crate::os::{Inode, InodeId};
 
@@ -45,8 +46,8 @@ pub(super) struct Capture {
 /// A file of a snapshot that is being taken.
 struct CapturedFile {
     inode: Inode,
-    synced: Version,
-    written: Version,
+    synced: FileVersion,
+    written: FileVersion,
     reshaping: Option<Reshaping>,
 }
 
@@ -63,8 +64,8 @@ impl CapturedFiles {
         if index == self.files.len() {
             self.files.push(CapturedFile {
                 inode,
-                synced: Version::default(),
-                written: Version::default(),
+                synced: FileVersion::default(),
+                written: FileVersion::default(),
                 reshaping: None,
             });
         }
@@ -74,7 +75,7 @@ impl CapturedFiles {
 
 /// Makes a seeded part of the unsynced changes durable, so that the next restore of the directory
 /// keeps that part. No process of the peer may be running.
-pub(super) fn tear(image: &mut Image, seed: u64) -> io::Result<Account> {
+pub(super) fn tear(image: &mut Image, seed: u64) -> io::Result<CrashDescription> {
     let Capture {
         snapshot, inodes, ..
     } = capture(image)?;
@@ -90,7 +91,7 @@ pub(super) fn tear(image: &mut Image, seed: u64) -> io::Result<Account> {
         }
     }
 
-    Ok(Account::new(&snapshot, &losses))
+    Ok(CrashDescription::new(&snapshot, &losses))
 }
 
 /// Takes a snapshot of the image and the real directory.
@@ -105,7 +106,7 @@ pub(super) fn capture(image: &mut Image) -> io::Result<Capture> {
     let mut inodes = Vec::new();
     for file in files {
         let attributes = read_attributes(&file, &image.names.root_path)?;
-        let mut versions = Versions::new(attributes, file.synced, file.written, file.reshaping);
+        let mut versions = FileVersions::new(attributes, file.synced, file.written, file.reshaping);
         versions.has_range_sync = image.range_synced.contains(&file.inode.birth_id);
         versions.dropped_pages = image.contents.dropped_pages(file.inode.id);
 
@@ -287,23 +288,23 @@ fn max_name_count(metadata: &Metadata) -> u64 {
 }
 
 /// `root` is the path of the peer's directory.
-fn read_attributes(file: &CapturedFile, root: &Path) -> io::Result<Attributes> {
+fn read_attributes(file: &CapturedFile, root: &Path) -> io::Result<FileAttributes> {
     let inode = &file.inode;
     let kind = if inode.kind.is_file() {
-        Kind::File
+        FileKind::File
     } else if inode.kind.is_dir() {
-        Kind::Directory
+        FileKind::Directory
     } else if inode.kind.is_symlink() {
         let path = file.written.paths.first().or(file.synced.paths.first());
         let depth = path.map_or(1, |path| path.components().count());
         let target = portable_target(inode.symlink_target()?, root, depth);
-        Kind::Symlink(target.into())
+        FileKind::Symlink(target.into())
     } else {
-        Kind::Special
+        FileKind::Special
     };
 
     let metadata = inode.metadata()?;
-    Ok(Attributes {
+    Ok(FileAttributes {
         kind,
         mode: metadata.mode(),
         user: metadata.uid(),

@@ -21,7 +21,7 @@ use std::slice;
 use std::sync::Arc;
 
 use super::mirror::{DISK_CAPACITY, Mirror, UncachedChanges};
-use crate::crash::{Content, PAGE, Reshaping};
+use crate::crash::{FileContent, PAGE_SIZE, Reshaping};
 use crate::os::{BirthId, Inode, InodeId, PageCache, Tripwire};
 
 /// A change of the synced content of a file.
@@ -34,7 +34,7 @@ pub(super) struct ContentEdit {
 /// What a sync has saved of a file.
 #[derive(Clone, Default)]
 pub(super) struct SyncedContent {
-    pub(super) content: Content,
+    pub(super) content: FileContent,
     /// A tripwire in the first page, which was intact after the content was read.
     start_tripwire: Option<Arc<Tripwire>>,
     /// How often the node had shifted the data of the file before the sync.
@@ -50,8 +50,8 @@ impl SyncedContent {
     }
 }
 
-impl From<Content> for SyncedContent {
-    fn from(content: Content) -> Self {
+impl From<FileContent> for SyncedContent {
+    fn from(content: FileContent) -> Self {
         Self {
             content,
             ..Self::default()
@@ -139,16 +139,16 @@ impl TrackedFile {
 
     /// Returns what the blocks of the file would hold on a real disk. A truncation to length 0 has
     /// given the file new blocks, which do not hold the synced content.
-    fn content_on_disk(&self) -> Content {
+    fn content_on_disk(&self) -> FileContent {
         match &self.synced {
             Some(synced) if !synced.was_emptied() => synced.content.clone(),
-            _ => Content::default(),
+            _ => FileContent::default(),
         }
     }
 
     /// Forgets the dropped pages that the node has written again. `current` is the content of the
     /// real file, and `cache` its page cache, if the disk can inspect that.
-    fn forget_rewritten_pages(&mut self, current: &Content, cache: Option<PageCache<'_>>) {
+    fn forget_rewritten_pages(&mut self, current: &FileContent, cache: Option<PageCache<'_>>) {
         self.dropped_pages.retain(|&page, unsaved| {
             // A rewrite with the same bytes shows only in an earlier truncation to length 0, or in
             // the dirty flag of the page.
@@ -176,7 +176,7 @@ impl Contents {
     }
 
     /// Returns the synced content of a file, or `None` if the file was never synced.
-    pub(super) fn synced(&self, id: InodeId) -> Option<&Content> {
+    pub(super) fn synced(&self, id: InodeId) -> Option<&FileContent> {
         self.last_sync(id).map(|synced| &synced.content)
     }
 
@@ -200,7 +200,11 @@ impl Contents {
 
     /// Returns what a sync would save now: the current content of the file, without its dropped
     /// pages. Fails if that needs more than `max_bytes` of memory.
-    pub(super) fn read_written(&mut self, inode: &Inode, max_bytes: u64) -> io::Result<Content> {
+    pub(super) fn read_written(
+        &mut self,
+        inode: &Inode,
+        max_bytes: u64,
+    ) -> io::Result<FileContent> {
         let mut uncached = UncachedChanges {
             may_bypass_cache: !self.is_incremental || self.uncached_files.contains(inode),
             may_punch_holes: self.punched_files.contains(inode),
@@ -220,14 +224,14 @@ impl Contents {
 
         let on_disk = tracked.content_on_disk();
         for &page in tracked.dropped_pages.keys() {
-            content.write(page, on_disk.padded_page(page));
+            content.write_page(page, on_disk.padded_page(page));
         }
         Ok(content)
     }
 
     /// Makes the current content of a file its synced content.
     pub(super) fn sync(&mut self, inode: &Inode) -> io::Result<ContentEdit> {
-        let own_size = self.synced(inode.id).map_or(0, Content::memory_size);
+        let own_size = self.synced(inode.id).map_or(0, FileContent::memory_size);
         let size_of_others = self.memory_size - own_size;
         let content = self.read_written(inode, DISK_CAPACITY.saturating_sub(size_of_others))?;
 
@@ -388,7 +392,7 @@ fn clean_real_pages(inode: &Inode, dropped_pages: impl Iterator<Item = u64>) -> 
     // The kernel keeps one dirty flag for a group of pages that it has cached together, so each
     // page is read back alone.
     for page in dropped_pages {
-        file.read_at(&mut [0], page * PAGE)?;
+        file.read_at(&mut [0], page * PAGE_SIZE)?;
     }
     Ok(())
 }

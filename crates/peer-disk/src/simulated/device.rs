@@ -108,14 +108,14 @@ impl Device {
     }
 
     /// Makes later power losses keep a part of the unsynced changes, which `seed` chooses.
-    pub async fn tear(&self, seed: u64) -> io::Result<()> {
+    pub async fn set_tear_seed(&self, seed: u64) -> io::Result<()> {
         self.configure(move |disk| disk.faults.set_tear_seed(seed))
             .await
     }
 
     /// Begins to record a crash point at each sync. `log` is the file that receives the
     /// acknowledgements.
-    pub async fn record(&self, log: File) -> io::Result<()> {
+    pub async fn begin_recording(&self, log: File) -> io::Result<()> {
         self.configure(|disk| disk.recorder = Some(Recorder::new(log)))
             .await
     }
@@ -131,7 +131,7 @@ impl Device {
     }
 
     /// Tells the disk that its directory was renamed and is back, with the same content.
-    pub async fn excuse_move(&self) -> io::Result<()> {
+    pub async fn ignore_directory_rename(&self) -> io::Result<()> {
         self.run_job(|disk| disk.image.ignore_root_rename()).await
     }
 
@@ -183,14 +183,14 @@ impl Device {
 
     /// Waits until `SyncFault::Hold` blocks a sync, and returns the path being synced. Returns
     /// `None` if that fault is not active, or if it ends first.
-    pub async fn held(&self) -> Option<PathBuf> {
+    pub async fn wait_for_held_sync(&self) -> Option<PathBuf> {
         let (sender, receiver) = oneshot::channel();
         self.send_job(|disk| disk.hold_waiters.push(sender));
         receiver.await.ok()
     }
 
     /// Like [`held`](Self::held), but also completes that sync.
-    pub async fn step(&self) -> Option<PathBuf> {
+    pub async fn complete_held_sync(&self) -> Option<PathBuf> {
         let (sender, receiver) = oneshot::channel();
         self.send_job(|disk| disk.step_requests.push_back(sender));
         receiver.await.ok()

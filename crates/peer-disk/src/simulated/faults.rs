@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use peer_report::facts::disk::loss::PowerLoss;
 use peer_report::facts::disk::sync_fault::SyncFault;
 
-use crate::event::{Event, Observer};
+use crate::event::{DiskEvent, Observer};
 
 /// A limitation of the disk simulation. Each kind is noted at most once on the peer's console.
 #[derive(PartialEq, Eq, Hash)]
@@ -60,7 +60,7 @@ impl Faults {
         }
     }
 
-    pub(super) fn report(&mut self, event: Event) {
+    pub(super) fn report(&mut self, event: DiskEvent) {
         (self.observer)(event);
     }
 
@@ -75,7 +75,7 @@ impl Faults {
 
     pub(super) fn set_sync_fault(&mut self, fault: Option<SyncFault>) {
         self.sync_fault = fault;
-        self.report(Event::SyncFault(fault));
+        self.report(DiskEvent::SyncFault(fault));
     }
 
     /// Ends `SyncFault::Hold`, but no other fault.
@@ -91,7 +91,7 @@ impl Faults {
 
     pub(super) fn set_full(&mut self, is_full: bool) {
         if is_full != self.is_full() {
-            self.report(Event::Full(is_full));
+            self.report(DiskEvent::Full(is_full));
             self.shared.is_full.store(is_full, Ordering::Release);
         }
     }
@@ -102,7 +102,7 @@ impl Faults {
 
     pub(super) fn set_tear_seed(&mut self, seed: u64) {
         self.tear_seed = Some(seed);
-        self.report(Event::Tearing);
+        self.report(DiskEvent::Tearing);
     }
 
     /// Ends all faults.
@@ -122,13 +122,13 @@ impl Faults {
     }
 
     pub(super) fn power_on(&mut self) {
-        self.report(Event::PowerOn);
+        self.report(DiskEvent::PowerOn);
         self.shared.is_power_off.store(false, Ordering::Release);
     }
 
     /// `synced_outside` is a file that the peer has synced outside its directory.
     pub(super) fn report_power_loss(&mut self, loss: &PowerLoss, synced_outside: Option<PathBuf>) {
-        self.report(Event::PowerOff {
+        self.report(DiskEvent::PowerOff {
             summary: loss.summary(),
             is_torn: loss.seed().is_some(),
             has_torn: loss.has_torn(),
@@ -144,17 +144,17 @@ impl Faults {
         synced_outside: Option<PathBuf>,
     ) {
         if let Some(path) = synced_outside {
-            self.report(Event::SyncedOutside(path));
+            self.report(DiskEvent::SyncedOutside(path));
         }
         for path in exempt_paths {
-            self.report(Event::Exempt(path.clone()));
+            self.report(DiskEvent::Exempt(path.clone()));
         }
     }
 
     pub(super) fn note_limit_once(&mut self, limit: SimulationLimit, text: &str) {
         let is_new = self.noted_limits.insert(limit);
         if is_new {
-            self.report(Event::Note(text.to_owned()));
+            self.report(DiskEvent::Note(text.to_owned()));
         }
     }
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use crate::event::{Moment, SyncFollower, SyncHold, WakeDisk};
+use crate::event::{SyncFollower, SyncHold, SyncMoment, WakeDisk};
 
 /// A hold ends after this time, because the thread that is to drop it may be waiting for the node.
 const MAX_HOLD_TIME: Duration = Duration::from_secs(5);
@@ -36,7 +36,7 @@ impl Followers {
     }
 
     /// Calls each follower with a new hold, and removes the followers that return false.
-    pub(super) fn notify(&mut self, path: &Path, moment: Moment) {
+    pub(super) fn notify(&mut self, path: &Path, moment: SyncMoment) {
         self.followers.retain_mut(|follower| {
             let hold = Arc::new(SyncHold {
                 wake_disk: Arc::clone(&follower.wake_disk),

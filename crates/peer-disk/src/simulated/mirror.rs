@@ -32,7 +32,7 @@ use std::ops::Range;
 use self::eviction::{EndTripwire, Eviction, place_witnesses};
 pub(super) use self::page_copy::{DISK_CAPACITY, read_over};
 use self::page_copy::{clear_holes, copy_cached, copy_uncached, count_pages};
-use crate::crash::{Content, PAGE};
+use crate::crash::{FileContent, PAGE_SIZE};
 use crate::os::{Inode, Mapping, PageCache, count_cache_purges};
 
 /// A file with fewer pages is always read as a whole.
@@ -53,7 +53,7 @@ const COST_PER_RANGE: u64 = 8;
 
 #[derive(Default)]
 pub(super) struct Mirror {
-    content: Content,
+    content: FileContent,
     /// While this is set and intact, each page outside the page cache is a hole or equals its page
     /// in `content`.
     eviction: Option<Eviction>,
@@ -91,7 +91,7 @@ impl Mirror {
         inode: &Inode,
         max_bytes: u64,
         uncached: UncachedChanges,
-    ) -> io::Result<Content> {
+    ) -> io::Result<FileContent> {
         // Without the eviction, the next call reads the whole file if this one fails.
         let last_eviction = self.eviction.take();
         let file = inode.open_to_read()?;
@@ -179,7 +179,7 @@ impl Mirror {
             eviction = None;
         }
 
-        let page_count = metadata.len().div_ceil(PAGE);
+        let page_count = metadata.len().div_ceil(PAGE_SIZE);
         let cache = if uncached.may_bypass_cache || page_count < MIN_INCREMENTAL_PAGES {
             None
         } else {
@@ -219,7 +219,7 @@ impl Mirror {
     /// Returns the tripwire for a new eviction of a file with this length. Returns `None` if the
     /// file was truncated during the reading, which the new tripwire would not show.
     fn place_end_tripwire(&self, file: &File, length: u64) -> Option<EndTripwire> {
-        let last_page = length.div_ceil(PAGE) - 1;
+        let last_page = length.div_ceil(PAGE_SIZE) - 1;
         let end = EndTripwire::new(file, last_page)?;
 
         match &self.eviction {
@@ -241,7 +241,7 @@ impl Mirror {
 
         // A partial last page must stay. An append may have added bytes to it that lie beyond the
         // copy.
-        let whole_pages = self.content.length() / PAGE;
+        let whole_pages = self.content.length() / PAGE_SIZE;
         for range in &mut ranges {
             range.end = range.end.min(whole_pages).max(range.start);
         }
@@ -283,13 +283,14 @@ mod tests {
         let inode = Inode::at(&path).unwrap().unwrap();
         std::fs::remove_file(&path).unwrap();
         for nth in 0..=1000 {
-            file.write_all_at(&[1; PAGE_BYTES], 4 * nth * PAGE).unwrap();
+            file.write_all_at(&[1; PAGE_BYTES], 4 * nth * PAGE_SIZE)
+                .unwrap();
         }
 
         let mut mirror = Mirror::default();
         let mut least = u64::MAX;
         for page in (0..40).map(|nth| 100 * nth + 2) {
-            file.write_all_at(&[2], page * PAGE).unwrap();
+            file.write_all_at(&[2], page * PAGE_SIZE).unwrap();
             let waste_before = mirror.waste;
             let content = mirror
                 .read(&inode, DISK_CAPACITY, UncachedChanges::default())

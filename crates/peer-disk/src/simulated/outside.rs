@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use super::contents::{ContentEdit, Contents};
-use crate::crash::Content;
+use crate::crash::FileContent;
 use crate::os::{BirthId, Inode};
 
 /// The limits for the copies of files that were synced while they had no name in the directory.
@@ -95,7 +95,7 @@ impl OutsideFiles {
             .copied
             .iter()
             .filter_map(|file| contents.synced(file.id))
-            .map(Content::memory_size)
+            .map(FileContent::memory_size)
             .sum();
         self.copied.len() > MAX_COPIED_FILES || bytes > MAX_COPIED_BYTES
     }

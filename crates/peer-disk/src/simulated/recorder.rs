@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::capture::{Capture, capture};
 use super::image::Image;
-use crate::crash::{Content, CrashPoint, PAGE, Recording, SyncCall};
+use crate::crash::{CrashPoint, FileContent, PAGE_SIZE, Recording, SyncCall};
 use crate::os::InodeId;
 
 /// How long a sync takes during a recording. As on a real disk, other threads then write and
@@ -32,7 +32,7 @@ pub(super) struct Recorder {
     /// The number of syncs so far, including those without a crash point.
     sync_count: usize,
     /// The written contents at the last crash point. The next one shares their unchanged pages.
-    last_contents: HashMap<InodeId, Content>,
+    last_contents: HashMap<InodeId, FileContent>,
     /// An estimate of the memory that the crash points use beyond the first one, in bytes.
     used_memory: u64,
 }
@@ -74,9 +74,9 @@ impl Recorder {
         self.record_point(image, None)?;
         Ok(Recording {
             points: self.points,
-            syncs: self.sync_count,
+            sync_count: self.sync_count,
             synced_outside,
-            exempt: image.exempt_paths.first().cloned(),
+            exempt_path: image.exempt_paths.first().cloned(),
         })
     }
 
@@ -125,7 +125,7 @@ impl Recorder {
         for (id, content) in &self.last_contents {
             let older = older_contents.remove(id).unwrap_or_default();
             let new_pages = content.pages_changed_since(&older).len() as u64;
-            self.used_memory += BYTES_PER_FILE + new_pages * PAGE;
+            self.used_memory += BYTES_PER_FILE + new_pages * PAGE_SIZE;
         }
 
         let page_list_bytes = capture.snapshot.unsynced_page_count() * size_of::<u64>();

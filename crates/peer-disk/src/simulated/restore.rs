@@ -30,7 +30,7 @@ use super::image::Image;
 use super::live_tree::{self, Listing, with_path};
 use super::mirror;
 use super::names::InodeTree;
-use crate::crash::{Content, PAGE};
+use crate::crash::{FileContent, PAGE_SIZE};
 use crate::os::{BirthId, Inode, InodeId, is_mount_point};
 
 /// The mode bits that let the owner list, change and enter a directory.
@@ -269,7 +269,7 @@ impl Restorer<'_> {
     fn report_survivor(
         &mut self,
         survivor: &Survivor<'_>,
-        content: &Content,
+        content: &FileContent,
         difference: Option<&ContentDifference>,
     ) -> io::Result<()> {
         let first_index = self.losses.len();
@@ -346,7 +346,7 @@ impl StagedFile<'_> {
 }
 
 /// Creates a new inode at `path`, with the attributes of `inode` and with this content.
-fn recreate(inode: &Inode, content: &Content, path: &Path) -> io::Result<()> {
+fn recreate(inode: &Inode, content: &FileContent, path: &Path) -> io::Result<()> {
     inode.create_empty_copy(path)?;
 
     if let Some(file) = Inode::at(path)?
@@ -368,7 +368,7 @@ struct ContentDifference {
 }
 
 impl ContentDifference {
-    fn find(file: &Inode, durable: &Content) -> io::Result<Self> {
+    fn find(file: &Inode, durable: &FileContent) -> io::Result<Self> {
         let current = mirror::read_over(durable, file)?;
         let current_length = file.metadata()?.len();
 
@@ -391,11 +391,11 @@ impl ContentDifference {
     }
 
     /// Gives the real file its durable content and modification time.
-    fn undo(&self, inode: &Inode, durable: &Content) -> io::Result<()> {
+    fn undo(&self, inode: &Inode, durable: &FileContent) -> io::Result<()> {
         let file = inode.open_to_write()?;
         file.set_len(durable.length())?;
         for &page in &self.pages {
-            file.write_all_at(durable.page(page), page * PAGE)?;
+            file.write_all_at(durable.page(page), page * PAGE_SIZE)?;
         }
 
         if let Some(modified) = durable.modified {

@@ -31,7 +31,7 @@ fn problem(bytes: &[u8]) -> String {
 
 #[test]
 fn a_length_is_no_promise() {
-    let short = Problem::Short.to_string();
+    let short = DecodeError::Short.to_string();
     for tag in [
         tag::LIST,
         tag::LARGE_TUPLE,
@@ -77,11 +77,11 @@ fn nested_terms_have_a_limit() {
         let nested = |levels| [&[131][..], &opening.repeat(levels), &[106, 106]].concat();
         assert_eq!(
             problem(&nested(1_000_000)),
-            Problem::Deep(MAX_TERM_DEPTH).to_string()
+            DecodeError::Deep(MAX_TERM_DEPTH).to_string()
         );
         assert_eq!(
             problem(&nested(MAX_TERM_DEPTH + 1)),
-            Problem::Deep(MAX_TERM_DEPTH).to_string()
+            DecodeError::Deep(MAX_TERM_DEPTH).to_string()
         );
     }
     // Terms at the maximum depth must not overflow the stack of a thread.
@@ -91,7 +91,7 @@ fn nested_terms_have_a_limit() {
     assert_eq!(deepest, deepest.clone());
     assert_eq!(
         deepest.get::<Chain>().unwrap_err().to_string(),
-        Problem::Deep(MAX_VALUE_DEPTH).to_string()
+        DecodeError::Deep(MAX_VALUE_DEPTH).to_string()
     );
 
     #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -140,37 +140,37 @@ fn a_term_inside_a_name_is_no_name() {
     ] {
         assert_eq!(
             problem(&[&[131, tag], &pid[..]].concat()),
-            Problem::Other("an atom").to_string()
+            DecodeError::Other("an atom").to_string()
         );
         assert_eq!(
             problem(&[&[131][..], &[tag].repeat(1_000_000)].concat()),
-            Problem::Other("an atom").to_string()
+            DecodeError::Other("an atom").to_string()
         );
     }
 }
 
 #[test]
 fn what_erlang_has_not_is_refused() {
-    let cases: [(&[u8], Problem); 10] = [
-        (&[tag::SMALL_ATOM_UTF8, 1, 0xff], Problem::Atom),
+    let cases: [(&[u8], DecodeError); 10] = [
+        (&[tag::SMALL_ATOM_UTF8, 1, 0xff], DecodeError::Atom),
         (
             &[&[tag::ATOM_UTF8, 1, 0][..], &[b'a'; 256]].concat(),
-            Problem::Atom,
+            DecodeError::Atom,
         ),
         (
             &[&[tag::ATOM, 1, 0][..], &[b'a'; 256]].concat(),
-            Problem::Atom,
+            DecodeError::Atom,
         ),
         (
             &[tag::NEW_FLOAT, 0x7f, 0xf0, 0, 0, 0, 0, 0, 0],
-            Problem::Float,
+            DecodeError::Float,
         ),
-        (&[&[tag::FLOAT][..], &[0; 31]].concat(), Problem::Float),
-        (&[tag::BIT_BINARY, 0, 0, 0, 1, 9, 0], Problem::Bits),
-        (&[tag::BIT_BINARY, 0, 0, 0, 1, 0, 0], Problem::Bits),
-        (&[tag::BIT_BINARY, 0, 0, 0, 0, 1], Problem::Bits),
-        (&[tag::NIL, 0, 0], Problem::Rest(2)),
-        (&[0], Problem::Tag(0)),
+        (&[&[tag::FLOAT][..], &[0; 31]].concat(), DecodeError::Float),
+        (&[tag::BIT_BINARY, 0, 0, 0, 1, 9, 0], DecodeError::Bits),
+        (&[tag::BIT_BINARY, 0, 0, 0, 1, 0, 0], DecodeError::Bits),
+        (&[tag::BIT_BINARY, 0, 0, 0, 0, 1], DecodeError::Bits),
+        (&[tag::NIL, 0, 0], DecodeError::Rest(2)),
+        (&[0], DecodeError::Tag(0)),
     ];
     for (bytes, expected) in cases {
         assert_eq!(problem(&[&[131], bytes].concat()), expected.to_string());

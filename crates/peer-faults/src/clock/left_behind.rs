@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
 use peer_base::os::procfs::{ProcDir, TcpState};
-use peer_report::facts::clock_fault::approximately;
+use peer_report::facts::clock_fault::format_approximate_duration;
 use peer_runtime::scope::Scope;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
 
@@ -58,7 +58,7 @@ fn note_different_dates(nodes: &[&NodeClock]) {
              date, skip them together from the start, or start the later one with `clock_at: \
              other.clock().now()`",
             node.id.display_name(),
-            approximately(lag),
+            format_approximate_duration(lag),
             ahead.id.display_name()
         );
         node.escapes

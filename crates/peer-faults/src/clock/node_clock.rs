@@ -9,7 +9,7 @@ use peer_base::diag::node_id::NodeId;
 use peer_base::util::mutex::Mutex;
 use peer_clock::{Clock, ClockError, FirstExec, InjectedFault};
 use peer_node::diag::error::{DetailedKind, Error, FailedOperation};
-use peer_report::facts::clock_fault::{ClockFault, in_one_unit};
+use peer_report::facts::clock_fault::{ClockFault, format_exact_duration};
 use peer_runtime::Endpoint;
 use peer_runtime::faults::clock::ClockDevice;
 use peer_runtime::scope::Scope;
@@ -207,7 +207,7 @@ impl NodeClock {
             "begins to leave the true time".to_owned()
         } else {
             let direction = if lead_nanos > 0 { "ahead" } else { "behind" };
-            format!("is now {} {direction}", in_one_unit(distance))
+            format!("is now {} {direction}", format_exact_duration(distance))
         };
         self.notify_owner(PeerEvent::Note(&format!("{change}: the clock {state}")));
     }

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use peer_clock::Shortfall;
-use peer_report::facts::clock_fault::approximately;
+use peer_report::facts::clock_fault::format_approximate_duration;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
 
 /// Steps of up to this length are within the usual time-outs of heartbeats.
@@ -75,12 +75,12 @@ pub(super) fn describe(shortfall: &Shortfall, node: &str, action: &str) -> Warni
             "`{action}` stopped waiting for a reply from {server} to `{node}` after {}, so this \
              and later requests may have timed out; if that server is only slow, wait longer for \
              it with {MORE_PATIENCE}",
-            approximately(*waited)
+            format_approximate_duration(*waited)
         ),
         Shortfall::TooManyReplies { server, waited, .. } => format!(
             "`{action}` had waited {} for replies in all, and then went ahead of the requests from \
              `{node}` to {server}; use shorter runs, or wait longer with {MORE_PATIENCE}",
-            approximately(*waited)
+            format_approximate_duration(*waited)
         ),
         Shortfall::DelayedLink => format!(
             "`{action}` stopped waiting for a delayed link, whose delay takes real time, so \
@@ -91,8 +91,8 @@ pub(super) fn describe(shortfall: &Shortfall, node: &str, action: &str) -> Warni
             "`{action}` took steps of {}, longer than a wait of {} in `{node}`, so fast timers \
              lost ticks; if heartbeats or other work need each tick, use runs of at most 4,000 \
              times their period, such as 1h for a period of 1s",
-            approximately(*step),
-            approximately(*timer)
+            format_approximate_duration(*step),
+            format_approximate_duration(*timer)
         ),
         Shortfall::CycleCounter {
             program,

@@ -6,7 +6,9 @@ use std::time::Duration;
 use peer_base::util::{setting, threads};
 use peer_clock::{Clock, Shortfall, SkipMode, SkipOwner, SkipRequest};
 use peer_node::diag::error::{DetailedKind, Error};
-use peer_report::facts::clock_fault::{ClockFault, approximately, in_one_unit};
+use peer_report::facts::clock_fault::{
+    ClockFault, format_approximate_duration, format_exact_duration,
+};
 use peer_runtime::faults::clock::{ClockDevice, ClockSkip};
 use peer_runtime::scope::{self, Scope};
 use peer_runtime::verdicts::fault_band::FaultBand;
@@ -112,7 +114,7 @@ impl<'a> Skip<'a> {
         is_cancelled: &'a dyn Fn() -> bool,
     ) -> Self {
         let action = match request.mode {
-            SkipMode::Stepped => format!("run_for {}", in_one_unit(request.duration)),
+            SkipMode::Stepped => format!("run_for {}", format_exact_duration(request.duration)),
             SkipMode::AtOnce | SkipMode::Fault => ClockFault::Skip(request.duration).to_string(),
         };
         let names: Vec<_> = nodes.iter().map(|node| node.id.display_name()).collect();
@@ -194,7 +196,7 @@ impl SkipOwner for Skip<'_> {
 
     fn on_step(&self, steps: u64, passed: Duration) {
         if self.request.mode == SkipMode::Stepped {
-            let passed = approximately(passed);
+            let passed = format_approximate_duration(passed);
             let progress = format!("unfinished: {passed} had passed, in {steps} steps");
             self.band.set_progress(Some(progress));
         }
@@ -208,7 +210,11 @@ impl SkipOwner for Skip<'_> {
         }
 
         let node = self.nodes[clock_index];
-        let call = format!("{} {}", self.operation, in_one_unit(self.request.duration));
+        let call = format!(
+            "{} {}",
+            self.operation,
+            format_exact_duration(self.request.duration)
+        );
         let message = shortfalls::describe(&shortfall, node.id.display_name(), &call);
         node.escapes
             .lock()

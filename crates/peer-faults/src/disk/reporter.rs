@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::format_duration;
-use peer_disk::Event;
+use peer_disk::DiskEvent;
 use peer_report::facts::disk::sync_fault::SyncFault;
 use peer_runtime::verdicts::fault_band::FaultBand;
 use peer_runtime::verdicts::owner::{PeerEvent, PeerOwner};
@@ -55,15 +55,15 @@ impl Reporter {
         }
     }
 
-    pub(super) fn report(&mut self, event: Event) {
+    pub(super) fn report(&mut self, event: DiskEvent) {
         let node = || self.peer.clone();
         match event {
-            Event::SyncFault(fault) => self.set_sync_fault(fault),
-            Event::MetSync => withdraw(self.no_sync_warning.take()),
-            Event::Full(is_full) => self.set_full(is_full),
-            Event::RefusedWrite => withdraw(self.no_write_warning.take()),
-            Event::Tearing => self.expect_tear(),
-            Event::PowerOff {
+            DiskEvent::SyncFault(fault) => self.set_sync_fault(fault),
+            DiskEvent::SyncAffected => withdraw(self.no_sync_warning.take()),
+            DiskEvent::Full(is_full) => self.set_full(is_full),
+            DiskEvent::RefusedWrite => withdraw(self.no_write_warning.take()),
+            DiskEvent::Tearing => self.expect_tear(),
+            DiskEvent::PowerOff {
                 summary,
                 is_torn,
                 has_torn,
@@ -84,17 +84,17 @@ impl Reporter {
                     warning.withdraw();
                 }
             }
-            Event::PowerOn => end_band(self.power_off_band.take()),
-            Event::SyncedOutside(path) => {
+            DiskEvent::PowerOn => end_band(self.power_off_band.take()),
+            DiskEvent::SyncedOutside(path) => {
                 self.raise_warning(WarningMessage::FileOutside { node: node(), path });
             }
-            Event::Exempt(path) => {
+            DiskEvent::Exempt(path) => {
                 self.raise_warning(WarningMessage::ExemptFile { node: node(), path });
             }
-            Event::SparedPages(path) => {
+            DiskEvent::SparedPages(path) => {
                 self.raise_warning(WarningMessage::SparedPages { node: node(), path });
             }
-            Event::Note(text) => self.owner.on_event(&self.peer, PeerEvent::Note(&text)),
+            DiskEvent::Note(text) => self.owner.on_event(&self.peer, PeerEvent::Note(&text)),
         }
     }
 

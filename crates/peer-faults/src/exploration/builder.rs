@@ -364,7 +364,7 @@ impl ExplorationRun {
         let restored = hidden_directory.restore();
         // The disk must not take the renames of its directory for changes that the test has made.
         let excused = crate::disk::device(&self.node, OPERATION)?
-            .excuse_move()
+            .ignore_directory_rename()
             .await;
 
         let coverage = combine_results(searched, restored)?;

@@ -222,7 +222,7 @@ pub(super) async fn write_state(
     // An ending scope waits for this guard before it removes its directory.
     let guard = scope.track_start();
     let write = move || {
-        let written = disk.write(&directory);
+        let written = disk.write_into(&directory);
         drop(guard);
         written
     };

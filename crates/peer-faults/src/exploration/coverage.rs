@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use peer_base::util::timeouts;
-use peer_report::facts::disk::words::count;
+use peer_report::facts::disk::words::format_count;
 
 /// What a passed [`Exploration`](super::Exploration) has checked. `Display` gives the line that the
 /// test prints. Needs the feature `faults`.
@@ -54,7 +54,7 @@ impl Coverage {
 
     /// Returns the line that a running exploration prints.
     pub(super) fn progress(&self) -> String {
-        let planned = count(self.planned as u64, "crash state");
+        let planned = format_count(self.planned as u64, "crash state");
         format!("checked {} of {planned}", self.ran)
     }
 }
@@ -65,8 +65,8 @@ impl fmt::Display for Coverage {
             return f.write_str("checked only the replayed crash state, which passed");
         };
 
-        let states = count(self.checked() as u64, "crash state");
-        let syncs = count(self.syncs as u64, "sync");
+        let states = format_count(self.checked() as u64, "crash state");
+        let syncs = format_count(self.syncs as u64, "sync");
         let took = timeouts::format_tenths(self.took);
         let skipped = self.skipped();
         write!(
@@ -78,15 +78,15 @@ impl fmt::Display for Coverage {
             f.write_str("; raise `budget` to check more")?;
         }
         if self.unused > 0 {
-            let states = count(self.unused as u64, "state");
+            let states = format_count(self.unused as u64, "state");
             write!(f, "; the check did not look at {states}")?;
         }
         if self.unrecorded > 0 {
-            let syncs = count(self.unrecorded as u64, "sync");
+            let syncs = format_count(self.unrecorded as u64, "sync");
             write!(f, "; {syncs} could not be recorded")?;
         }
         if self.sampled > 0 {
-            let syncs = count(self.sampled as u64, "sync");
+            let syncs = format_count(self.sampled as u64, "sync");
             write!(f, "; `states_per_sync` limited the choice at {syncs}")?;
         }
         write!(f, " (seed {seed})")

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peer_base::util::timeouts;
-use peer_disk::crash::{Account, Loss, Recording, SyncCall};
+use peer_disk::crash::{CrashDescription, Loss, Recording, SyncCall};
 use peer_node::diag::error::{DetailedKind, Error};
 use peer_node::diag::failure::Failure;
-use peer_report::facts::disk::words::count;
+use peer_report::facts::disk::words::format_count;
 use peer_runtime::verdicts::incident::JudgedIncident;
 use peer_runtime::verdicts::unexpected_exit::UnexpectedExit;
 
@@ -119,18 +119,18 @@ pub(super) fn describe_state(
     ack_log: &[u8],
 ) -> String {
     let point = &recording.points[point_index];
-    let acknowledged = count(acks::records(ack_log).count() as u64, "acknowledgement");
+    let acknowledged = format_count(acks::records(ack_log).count() as u64, "acknowledgement");
     let moment = match &point.sync {
         Some(sync) => format!(
             "during sync {} of {}, with {acknowledged}\nthe sync is {}",
             sync.number,
-            recording.syncs,
+            recording.sync_count,
             describe_sync(sync)
         ),
         None => format!("at the end of the workload, with {acknowledged}"),
     };
 
-    let account = Account::new(&point.snapshot, losses);
+    let account = CrashDescription::new(&point.snapshot, losses);
     if losses.is_empty() && !point.snapshot.has_dropped_pages() {
         format!(
             "a power loss {moment}\n\
@@ -145,7 +145,7 @@ pub(super) fn describe_state(
 /// Names the system call and its file, and says where the program has made the call.
 fn describe_sync(sync: &SyncCall) -> String {
     let call = format!("`{}` of {:?}", sync.name, sync.path);
-    match sync.stack.path() {
+    match sync.stack.describe_location() {
         Some(callers) => format!("{call} {callers}"),
         None => call,
     }

@@ -91,31 +91,38 @@ fn seed_of_point(seed: u64, point: usize) -> u64 {
 pub(super) mod tests {
     use std::collections::HashSet;
 
-    use peer_disk::crash::{Attributes, Content, Kind, PAGE, PAGE_BYTES, Version, Versions};
+    use peer_disk::crash::{
+        FileAttributes, FileContent, FileKind, FileVersion, FileVersions, PAGE_BYTES, PAGE_SIZE,
+    };
 
     use super::*;
 
     /// A file in which this many pages were overwritten without a sync.
     pub(crate) fn overwritten(pages: u64) -> Snapshot {
         let filled = |byte| {
-            let mut content = Content::default();
-            content.set_length(pages * PAGE);
+            let mut content = FileContent::default();
+            content.set_length(pages * PAGE_SIZE);
             for page in 0..pages {
-                content.write(page, &[byte; PAGE_BYTES]);
+                content.write_page(page, &[byte; PAGE_BYTES]);
             }
-            Version {
+            FileVersion {
                 paths: vec!["db".into()],
                 content,
             }
         };
-        let attributes = Attributes {
-            kind: Kind::File,
+        let attributes = FileAttributes {
+            kind: FileKind::File,
             mode: 0o600,
             user: 0,
             group: 0,
             extended: Vec::new(),
         };
-        Snapshot::new(vec![Versions::new(attributes, filled(1), filled(2), None)])
+        Snapshot::new(vec![FileVersions::new(
+            attributes,
+            filled(1),
+            filled(2),
+            None,
+        )])
     }
 
     #[test]

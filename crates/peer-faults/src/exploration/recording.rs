@@ -7,7 +7,7 @@ use peer_base::util::name::random_name;
 use peer_disk::Device;
 use peer_disk::crash::Recording;
 use peer_node::diag::error::{DetailedKind, Error};
-use peer_report::facts::disk::words::RANGE_SYNC;
+use peer_report::facts::disk::words::RANGE_SYNC_NOTE;
 use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::{self, Scope};
 use peer_runtime::verdicts::observation::Observation;
@@ -46,7 +46,7 @@ impl<'a> RecordingSession<'a> {
         };
         session
             .device
-            .record(log_file)
+            .begin_recording(log_file)
             .await
             .map_err(io_error("record the workload"))?;
         Ok(session)
@@ -61,7 +61,7 @@ impl<'a> RecordingSession<'a> {
             .finish_recording()
             .await
             .map_err(io_error("record the workload"))?;
-        if recording.syncs == 0 {
+        if recording.sync_count == 0 {
             let what = "the node made no sync in its directory during the workload, so there is no \
                         sync to crash at";
             return Err(exploration_error(DetailedKind::Returned, what)
@@ -110,11 +110,11 @@ fn no_sync_hint(recording: &Recording) -> String {
         return format!("the node synced {path:?}; make it keep its data in its working directory");
     }
     if let Some(end) = recording.points.last()
-        && let Some(path) = end.snapshot.range_synced()
+        && let Some(path) = end.snapshot.range_synced_file()
     {
-        return format!("{path:?} was never synced: {RANGE_SYNC}");
+        return format!("{path:?} was never synced: {RANGE_SYNC_NOTE}");
     }
-    if let Some(path) = &recording.exempt {
+    if let Some(path) = &recording.exempt_path {
         return format!(
             "the node writes {path:?} with `O_SYNC` or `O_DSYNC`, and such writes are no crash \
              points; make it use `fsync`"

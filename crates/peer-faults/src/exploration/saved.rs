@@ -123,7 +123,7 @@ mod tests {
         let saved = SavedState::decode(&pinned()).unwrap();
         let root = peer_runtime::priv_dir().unwrap().join("pinned");
         std::fs::create_dir(&root).unwrap();
-        saved.disk.write(&root).unwrap();
+        saved.disk.write_into(&root).unwrap();
         assert_eq!(std::fs::read(root.join("ln/f")).unwrap(), b"hi");
         assert_eq!(super::super::acks::decode::<u8>(&saved.log).unwrap(), [7]);
         assert_eq!(saved.encode().unwrap(), pinned());

@@ -77,7 +77,11 @@ struct FailedState {
 
 impl Search<'_> {
     pub(super) async fn run(self) -> Result<Coverage, Error> {
-        let Recording { points, syncs, .. } = &self.recording;
+        let Recording {
+            points,
+            sync_count: syncs,
+            ..
+        } = &self.recording;
         let seed = self.settings.seed;
         let snapshots: Vec<_> = points.iter().map(|point| &point.snapshot).collect();
         let plan = StatePlan::new(&snapshots, seed, self.settings.states_per_sync);
@@ -333,7 +337,7 @@ impl Search<'_> {
     }
 
     fn disk_state(&self, point: usize, losses: &[Loss]) -> DiskState {
-        self.snapshot(point).state(losses)
+        self.snapshot(point).state_after(losses)
     }
 
     /// Returns the part of the log of acknowledgements that existed at a crash point.

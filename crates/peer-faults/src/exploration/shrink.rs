@@ -38,7 +38,7 @@ pub(super) async fn shrink(
         let candidates = with_fewer_losses(&current).chain(with_milder_loss(snapshot, &current));
         for candidate in candidates {
             // One loss can hide another. Without the hidden ones, equal states compare as equal.
-            let candidate = snapshot.effective(candidate);
+            let candidate = snapshot.effective_losses(candidate);
             let is_new = tried.insert(candidate.clone());
             if !is_new {
                 continue;
@@ -74,7 +74,7 @@ fn with_fewer_losses(losses: &[Loss]) -> impl Iterator<Item = Vec<Loss>> {
 /// only its last page.
 fn with_milder_loss(snapshot: &Snapshot, losses: &[Loss]) -> impl Iterator<Item = Vec<Loss>> {
     losses.iter().enumerate().filter_map(move |(index, loss)| {
-        let milder = snapshot.mildest(*loss)?;
+        let milder = snapshot.mildest_length_loss(*loss)?;
         let mut candidate = losses.to_vec();
         candidate[index] = milder;
         Some(candidate)
@@ -96,7 +96,7 @@ mod tests {
                 .iter()
                 .map(|&page| Loss::Page { file: 0, page })
                 .collect();
-            let mut losses = snapshot.unsynced().collect();
+            let mut losses = snapshot.all_losses().collect();
             let mut checks = 0;
             let fails = async |losses: &[Loss]| {
                 checks += 1;

@@ -147,7 +147,10 @@ impl<C: Checker> Client<C> {
     /// record, too.
     pub fn invoke(&self, key: &str, input: C::Input) -> Invocation<C> {
         let mut log = self.0.log.lock();
-        let _consuming = log.owner.as_ref().map(|owner| owner.consumers.begin());
+        let _consuming = log
+            .owner
+            .as_ref()
+            .map(|owner| owner.error_consumers.begin());
         Invocation {
             index: log.begin(self.0.rank, key, input, self.0.is_final),
             client: self.clone(),

@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 
 use super::client::Client;
 use super::log::{HistoryOwner, OperationLog, SharedLog};
-use super::recording::{self, Recording};
+use super::recording::{self, AnyHistory};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(1);
 const DEFAULT_INTERVAL: Duration = Duration::from_millis(10);
@@ -25,12 +25,12 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 
 /// A callback that receives each new history, on the thread that creates the history. It returns
 /// the test that the thread belongs to.
-type Observer = fn(Arc<dyn Recording>) -> Option<HistoryOwner>;
+type Observer = fn(Arc<dyn AnyHistory>) -> Option<HistoryOwner>;
 
 static OBSERVER: OnceLock<Observer> = OnceLock::new();
 
 /// Installs the observer of new histories. Only the first call has an effect.
-pub(crate) fn observe(observer: Observer) {
+pub(crate) fn install_observer(observer: Observer) {
     OBSERVER.get_or_init(|| observer);
 }
 

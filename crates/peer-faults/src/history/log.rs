@@ -22,7 +22,7 @@ const DEFAULT_LIMITS: Limits = Limits {
 
 /// How a schedule changes the behaviour of the clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Manner {
+pub(crate) struct ClientTiming {
     /// Up to half of the clients wait this long for a reply, if their time-out is shorter. The
     /// others give up as usual, and so keep the rest of the cluster busy.
     pub(crate) patience: Option<Duration>,
@@ -33,9 +33,9 @@ pub(crate) struct Manner {
 /// The scope that a history belongs to.
 pub(crate) struct HistoryOwner {
     /// When the scope began.
-    pub(crate) since: Instant,
+    pub(crate) started_at: Instant,
     /// Counts the operations in progress, whose errors do not reach the test.
-    pub(crate) consumers: Arc<ErrorConsumers>,
+    pub(crate) error_consumers: Arc<ErrorConsumers>,
     pub(crate) incidents: Arc<Incidents>,
     /// Returns the seed for the random choices of this history's clients.
     pub(crate) seed: Box<dyn Fn() -> u64 + Send>,
@@ -69,7 +69,7 @@ pub(super) struct OperationLog<C: Checker> {
     /// The number of clients of `History::clients`. This weak reference can be upgraded only while
     /// they run.
     pub(super) workload: Weak<usize>,
-    pub(super) manner: Manner,
+    pub(super) client_timing: ClientTiming,
     /// Each [`ExtendedWait`] holds a clone, so the reference count says how many there are.
     extended_waits: Arc<()>,
     /// The options that were set or checked last. A bundle saves the history with them.
@@ -109,7 +109,7 @@ impl<C: Checker> OperationLog<C> {
             last_successes: HashMap::new(),
             choices: Choices::new(C::SPANS_KEYS),
             workload: Weak::new(),
-            manner: Manner::default(),
+            client_timing: ClientTiming::default(),
             extended_waits: Arc::default(),
             rules,
             limits: DEFAULT_LIMITS,
@@ -120,7 +120,7 @@ impl<C: Checker> OperationLog<C> {
     }
 
     pub(super) fn set_owner(&mut self, owner: HistoryOwner) {
-        self.offset = self.created_at - owner.since;
+        self.offset = self.created_at - owner.started_at;
         self.owner = Some(owner);
     }
 
@@ -185,7 +185,7 @@ impl<C: Checker> OperationLog<C> {
     /// with a patience above `waited`, and that at most half of the clients do so, counting this
     /// one.
     pub(super) fn extend_wait(&self, waited: Duration) -> Option<ExtendedWait> {
-        let patience = self.manner.patience?;
+        let patience = self.client_timing.patience?;
         let client_count = *self.workload.upgrade()?;
 
         // The log has one reference itself.

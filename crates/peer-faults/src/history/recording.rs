@@ -11,48 +11,48 @@ use peer_base::util::{io_thread, setting, threads};
 use peer_history::{Checked, Checker, Limits, Op, Verdict, file};
 use tokio::sync::oneshot;
 
-use super::log::{Manner, OperationLog};
+use super::log::{ClientTiming, OperationLog};
 
 /// The time limit for the check of a history whose test has already failed.
 const LATE_CHECK_LIMIT: Duration = Duration::from_secs(5);
 
 /// Counts the operations that try to change the state, such as writes, by their outcome.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Changes {
+pub(crate) struct ChangeCounts {
     pub(crate) accepted: usize,
     pub(crate) failed: usize,
     pub(crate) running: usize,
 }
 
 /// A history, independent of its checker.
-pub(crate) trait Recording: Send + Sync {
+pub(crate) trait AnyHistory: Send + Sync {
     /// Returns how many operations have begun.
-    fn begun(&self) -> usize;
+    fn operation_count(&self) -> usize;
 
     /// Counts the changes among the operations after the first `skipped` ones.
-    fn changes(&self, skipped: usize) -> Changes;
+    fn count_changes(&self, skipped: usize) -> ChangeCounts;
 
     /// Returns the number of successful operations, or `None` if `History::clients` is not running.
-    fn progress(&self) -> Option<usize>;
+    fn workload_successes(&self) -> Option<usize>;
 
     /// Describes the last operation that ended without success.
     fn last_error(&self) -> Option<String>;
 
     /// Makes `Client::key` revisit the old keys.
-    fn fault_ended(&self);
+    fn revisit_old_keys(&self);
 
     /// Changes the patience and the pace of the clients.
-    fn set_manner(&self, manner: Manner);
+    fn set_client_timing(&self, manner: ClientTiming);
 
     /// Counts the operations that have failed, after the first `skipped` ones.
-    fn errors(&self, skipped: usize) -> usize;
+    fn count_errors(&self, skipped: usize) -> usize;
 
     /// Returns the clients of the running workload that have no successful operation that began
     /// after `since`.
     fn silent_clients(&self, since: Instant) -> Vec<usize>;
 
     /// Raises a warning for each silent client. `after` says what happened at `since`.
-    fn doubt_silent_clients(&self, since: Instant, after: &str);
+    fn warn_of_silent_clients(&self, since: Instant, after: &str);
 
     /// Whether the history has operations that no check has covered.
     fn is_unchecked(&self) -> bool;
@@ -76,7 +76,7 @@ pub(crate) trait Recording: Send + Sync {
 
 /// Checks the history of a run that has failed, and returns the explanation if it is invalid. The
 /// check runs on another thread and has a deadline, because the user's model may panic or hang.
-pub(crate) async fn violation(history: Arc<dyn Recording>) -> Option<String> {
+pub(crate) async fn find_violation(history: Arc<dyn AnyHistory>) -> Option<String> {
     let (sender, receiver) = oneshot::channel();
     let check = move || {
         let violation = history.check_late();
@@ -118,14 +118,14 @@ pub(super) fn scale_limit(limit: Duration) -> Duration {
     setting::scale_limit(limit).unwrap_or(limit)
 }
 
-impl<C: Checker> Recording for Mutex<OperationLog<C>> {
-    fn begun(&self) -> usize {
+impl<C: Checker> AnyHistory for Mutex<OperationLog<C>> {
+    fn operation_count(&self) -> usize {
         self.lock().operations.len()
     }
 
-    fn changes(&self, skipped: usize) -> Changes {
+    fn count_changes(&self, skipped: usize) -> ChangeCounts {
         let log = self.lock();
-        let mut changes = Changes::default();
+        let mut changes = ChangeCounts::default();
         for operation in &log.operations[skipped..] {
             if !C::changes(&operation.input, operation.output()) {
                 continue;
@@ -142,7 +142,7 @@ impl<C: Checker> Recording for Mutex<OperationLog<C>> {
         changes
     }
 
-    fn progress(&self) -> Option<usize> {
+    fn workload_successes(&self) -> Option<usize> {
         let log = self.lock();
         let is_workload_running = log.workload.strong_count() > 0;
         is_workload_running.then_some(log.successes)
@@ -156,18 +156,18 @@ impl<C: Checker> Recording for Mutex<OperationLog<C>> {
             .map(peer_history::in_full::<C>)
     }
 
-    fn set_manner(&self, manner: Manner) {
-        self.lock().manner = manner;
+    fn set_client_timing(&self, manner: ClientTiming) {
+        self.lock().client_timing = manner;
     }
 
-    fn errors(&self, skipped: usize) -> usize {
+    fn count_errors(&self, skipped: usize) -> usize {
         self.lock().operations[skipped..]
             .iter()
             .filter(|operation| operation.is_error())
             .count()
     }
 
-    fn fault_ended(&self) {
+    fn revisit_old_keys(&self) {
         let log = &mut *self.lock();
         log.choices.keys.revisit(log.successes);
     }
@@ -176,7 +176,7 @@ impl<C: Checker> Recording for Mutex<OperationLog<C>> {
         self.lock().silent_clients(since)
     }
 
-    fn doubt_silent_clients(&self, since: Instant, after: &str) {
+    fn warn_of_silent_clients(&self, since: Instant, after: &str) {
         let what = format!("never recovered: none of its operations succeeded after {after}");
         self.lock().warn_of_silent_clients(since, &what);
     }

@@ -160,7 +160,7 @@ impl<C: Checker> History<C> {
     }
 
     async fn pause_after_round(&self, client: &Client<C>) {
-        let pace = self.log.lock().manner.pace.unwrap_or(1);
+        let pace = self.log.lock().client_timing.pace.unwrap_or(1);
         let mut pause = self.interval / pace;
 
         let had_error = client.take_pause_request();

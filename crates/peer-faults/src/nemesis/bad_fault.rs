@@ -8,7 +8,7 @@ use super::words::quoted;
 /// Why a fault is invalid, or cannot run in this test. The caller adds the name of the fault, or
 /// its line in a schedule.
 #[derive(Debug, PartialEq, thiserror::Error)]
-pub(crate) enum BadFault {
+pub(crate) enum InvalidFault {
     /// A broken rule that needs no further facts.
     #[error("{0}")]
     Rule(&'static str),

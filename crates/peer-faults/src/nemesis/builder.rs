@@ -17,23 +17,23 @@ use peer_runtime::scope::{self, Scope};
 use peer_runtime::verdicts::observation::PollingCode;
 use peer_runtime::verdicts::warning::{IncidentPolicy, Warning};
 
-use super::bad_fault::BadFault;
-use super::custom::Customs;
+use super::bad_fault::InvalidFault;
+use super::custom::CustomFaults;
 use super::drawing::combination::{self, DrawnRound, MIN_TIME_LIMIT, TestSettings};
 use super::drawing::defaults;
 use super::drawing::spec::ScheduleSpec;
 use super::drawing::variation::{self, Additions};
 use super::fault::Fault;
 use super::nodes::cluster::Cluster;
-use super::nodes::evidence::error;
-use super::nodes::roles::{Finder, Roles};
+use super::nodes::evidence::nemesis_error;
+use super::nodes::roles::{RoleFinder, Roles};
 use super::player::Player;
 use super::recovery::{DEFAULT_PROGRESS, Recovery};
 use super::schedule::{Action, Schedule, Step};
 use super::trial::{Plan, Trial, default_seed};
 use super::{file, settings};
 use crate::network::Net;
-use crate::seed::Drawing;
+use crate::seed::SeedVersion;
 
 /// How long the cluster may take to recover, unless the test sets another time.
 const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
@@ -200,7 +200,7 @@ impl<'a> Nemesis<'a> {
     where
         F: Future<Output: Look<Found: Borrow<Peer>>> + 'a,
     {
-        let finder: Finder<'a> = Box::new(move || {
+        let finder: RoleFinder<'a> = Box::new(move || {
             let finding = find();
             Box::pin(async {
                 let node = finding.await.found()?;
@@ -376,7 +376,7 @@ impl<'a> Nemesis<'a> {
         async move {
             let (player, plan) = self
                 .prepare(duration)
-                .map_err(|why| to_failure(error(DetailedKind::BadOption, why)))?;
+                .map_err(|why| to_failure(nemesis_error(DetailedKind::BadOption, why)))?;
             let plan = player.trial.plan.get_or_init(|| plan);
 
             let mut playing = pin!(PollingCode::Library.run(player.play(plan)));
@@ -419,7 +419,7 @@ impl<'a> Nemesis<'a> {
             return Err("no nodes were passed to `Nemesis::new`".into());
         }
         let definitions = self.listed_faults().filter_map(Fault::custom_definition);
-        let customs = Customs::from_definitions(definitions).map_err(|why| why.to_string())?;
+        let customs = CustomFaults::from_definitions(definitions).map_err(|why| why.to_string())?;
         let owns_nodes = owns_all(&scope, &self.nodes);
 
         let recovery = Recovery {
@@ -499,7 +499,7 @@ impl<'a> Nemesis<'a> {
         // The workloads use the same seed, unless a client has already needed one.
         player.trial.seed.get_or_init(|| seed);
 
-        let version = Drawing::of(seed);
+        let version = SeedVersion::of_seed(seed);
         let settings = TestSettings {
             duration,
             recovery: self.recovery,
@@ -545,7 +545,11 @@ impl<'a> Nemesis<'a> {
     }
 
     /// Returns the configured faults, with their defaults filled in.
-    fn into_spec(self, player: &Player<'_>, version: Drawing) -> Result<ScheduleSpec, BadFault> {
+    fn into_spec(
+        self,
+        player: &Player<'_>,
+        version: SeedVersion,
+    ) -> Result<ScheduleSpec, InvalidFault> {
         let default_faults =
             defaults::default_faults(&player.cluster, player.roles.names(), version);
         let first_lane = self.faults.unwrap_or_else(|| vec![Fault::defaults()]);
@@ -591,8 +595,8 @@ fn owns_all(scope: &Scope, nodes: &[Peer]) -> bool {
 /// Tells the campaign whether this test can run in rounds. If `PEER_CAMPAIGN` is set, but no
 /// campaign can reach this nemesis, tells the user instead.
 fn report_to_campaign(player: &Player<'_>, plan: &Plan, owns_nodes: bool) {
-    if let Some(round) = &player.trial.hunt {
-        round.fitness.get_or_init(|| match plan.seed {
+    if let Some(round) = &player.trial.campaign_round {
+        round.eligibility.get_or_init(|| match plan.seed {
             None => Err("it plays a fixed schedule"),
             Some(_) if !owns_nodes => {
                 Err("its nodes outlive it, so a round would not begin afresh")
@@ -613,7 +617,10 @@ fn adapt_fault_warnings(player: &Player<'_>, plan: &Plan) {
     if player.trial.round().is_some() {
         // The campaign judges these warnings over all of its rounds.
         incidents.defer_fault_warnings();
-    } else if plan.seed.is_some_and(|seed| Drawing::of(seed).is_varied()) {
+    } else if plan
+        .seed
+        .is_some_and(|seed| SeedVersion::of_seed(seed).is_varied())
+    {
         // This run repeats a round from its seed, outside a campaign.
         incidents.add_policy(IncidentPolicy::default().allowing(&[Warning::Fault]));
     }
@@ -639,7 +646,7 @@ fn draw_varied_plan(
         time_limit: usual_limit,
     };
 
-    let varied = if Drawing::of(seed) == Drawing::Combined {
+    let varied = if SeedVersion::of_seed(seed) == SeedVersion::Combined {
         let mut guide = guide.map(|guide| guide.lock());
         combination::draw(spec, seed, settings, guide.as_deref_mut(), check)
     } else {

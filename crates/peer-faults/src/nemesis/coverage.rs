@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use peer_runtime::verdicts::incidents::Incidents;
 use peer_runtime::verdicts::pending_warning::{PendingWarning, WarningMessage};
 
-use super::schedule::{Step, listed};
+use super::schedule::{Step, list_faults};
 use super::trial::Plan;
 
 /// The steps during which a fault begins, by their indices.
@@ -120,7 +120,7 @@ impl<'a> FaultCoverage<'a> {
         let missed = overlaps.planned.difference(&overlaps.actual);
         let message = WarningMessage::OverlapMissed {
             fault: steps[index].to_string(),
-            during: listed(missed.map(|&other| &steps[other])),
+            during: list_faults(missed.map(|&other| &steps[other])),
         };
         missed_overlaps
             .entry(index)
@@ -163,7 +163,7 @@ fn raise_lane_warnings(incidents: &Incidents, plan: &Plan) -> BTreeMap<usize, Pe
 
     let mut warnings = BTreeMap::new();
     for (lane, faults) in faults_by_lane {
-        let message = WarningMessage::LaneNeverOverlapped(listed(faults));
+        let message = WarningMessage::LaneNeverOverlapped(list_faults(faults));
         warnings.insert(lane, incidents.raise_warning(message));
     }
     warnings

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use peer_node::diag::failure::Result;
 use peer_runtime::control::peer::Peer;
 
-use super::bad_fault::BadFault;
+use super::bad_fault::InvalidFault;
 
 /// The function `begin` or `end` of a custom fault.
 ///
@@ -70,23 +70,23 @@ impl fmt::Debug for Custom {
 
 /// The custom faults of a nemesis, by name. The case of a name does not matter.
 #[derive(Default)]
-pub(super) struct Customs(Vec<(String, Custom)>);
+pub(super) struct CustomFaults(Vec<(String, Custom)>);
 
-impl Customs {
+impl CustomFaults {
     /// Collects named definitions. Fails if a schedule file could not hold a name, or could not
     /// tell which fault a name means.
     pub(super) fn from_definitions<'a>(
         definitions: impl Iterator<Item = (&'a str, Custom)>,
-    ) -> Result<Self, BadFault> {
+    ) -> Result<Self, InvalidFault> {
         let mut customs = Self::default();
         for (name, custom) in definitions {
             if name.trim().is_empty() || name.contains(char::is_control) {
-                return Err(BadFault::CustomName(name.to_owned()));
+                return Err(InvalidFault::CustomName(name.to_owned()));
             }
 
             match customs.find(name) {
                 Some(known) if known.is_same_definition(&custom) => {}
-                Some(_) => return Err(BadFault::AmbiguousCustom(name.to_owned())),
+                Some(_) => return Err(InvalidFault::AmbiguousCustom(name.to_owned())),
                 None => customs.0.push((name.to_owned(), custom)),
             }
         }
@@ -94,8 +94,8 @@ impl Customs {
     }
 
     /// Returns the fault with this name, or an error that lists the known names.
-    pub(super) fn named(&self, name: &str) -> Result<&Custom, BadFault> {
-        self.find(name).ok_or_else(|| BadFault::UnknownCustom {
+    pub(super) fn named(&self, name: &str) -> Result<&Custom, InvalidFault> {
+        self.find(name).ok_or_else(|| InvalidFault::UnknownCustom {
             name: name.to_owned(),
             known: self.0.iter().map(|(known, _)| known.clone()).collect(),
         })

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
 
-use super::bad_fault::BadFault;
+use super::bad_fault::InvalidFault;
 use super::schedule::{MAX_DURATION, Target};
 
 /// The source of random choices. It uses only the generator's raw output, because a new release of
@@ -25,7 +25,7 @@ impl Dice {
 
     /// Returns a number below `limit` by scaling a random fraction. Unlike with `below`, a slightly
     /// different `limit` gives only a slightly different number.
-    pub(super) fn share_of(&mut self, limit: u64) -> u64 {
+    pub(super) fn scaled_below(&mut self, limit: u64) -> u64 {
         let product = u128::from(self.0.next_u64()) * u128::from(limit);
         (product >> u64::BITS) as u64
     }
@@ -71,9 +71,9 @@ impl Dice {
         &mut self,
         count: usize,
         node_count: usize,
-    ) -> Result<Target, BadFault> {
+    ) -> Result<Target, InvalidFault> {
         if !(1..=node_count).contains(&count) {
-            return Err(BadFault::Count {
+            return Err(InvalidFault::Count {
                 count,
                 nodes: node_count,
             });
@@ -98,9 +98,12 @@ impl Dice {
 
     /// Returns the start of `range` plus a whole number of milliseconds. An empty range, such as
     /// `1s..1s`, gives its start.
-    pub(super) fn duration_in(&mut self, range: &Range<Duration>) -> Result<Duration, BadFault> {
+    pub(super) fn duration_in(
+        &mut self,
+        range: &Range<Duration>,
+    ) -> Result<Duration, InvalidFault> {
         if range.end < range.start || range.end > MAX_DURATION {
-            return Err(BadFault::TimeRange(range.clone()));
+            return Err(InvalidFault::TimeRange(range.clone()));
         }
 
         let width_in_millis = (range.end - range.start).as_millis() as u64;

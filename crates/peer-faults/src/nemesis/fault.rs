@@ -3,13 +3,13 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use peer_disk::Moment;
+use peer_disk::SyncMoment;
 use peer_node::diag::failure::Result;
 use peer_report::facts::clock_fault::ClockFault;
 use peer_runtime::control::peer::Peer;
 
 use super::custom::Custom;
-use super::schedule::{Action, Event, Harm, Target};
+use super::schedule::{Action, DamageKind, Event, Target};
 
 /// A kind of fault for a [`Nemesis`](super::Nemesis). By default it hits one random node.
 ///
@@ -249,7 +249,7 @@ impl Fault {
     /// ```
     pub fn flip_bit(pattern: impl Into<String>) -> Self {
         Self::new(Action::Damage {
-            harm: Harm::FlipBit,
+            harm: DamageKind::FlipBit,
             seed: 0,
             pattern: pattern.into(),
         })
@@ -258,7 +258,7 @@ impl Fault {
     /// Like [`flip_bit`](Self::flip_bit), but cuts the file to a shorter length, which can be zero.
     pub fn truncate(pattern: impl Into<String>) -> Self {
         Self::new(Action::Damage {
-            harm: Harm::Truncate,
+            harm: DamageKind::Truncate,
             seed: 0,
             pattern: pattern.into(),
         })
@@ -378,7 +378,7 @@ impl Fault {
     /// `.after(Duration::ZERO..Duration::ZERO)`.
     pub fn when_synced(self, pattern: impl Into<String>) -> Self {
         Self {
-            event: Some(Event::Sync(Moment::After, pattern.into())),
+            event: Some(Event::Sync(SyncMoment::After, pattern.into())),
             ..self
         }
     }
@@ -388,7 +388,7 @@ impl Fault {
     /// sync.
     pub fn when_syncing(self, pattern: impl Into<String>) -> Self {
         Self {
-            event: Some(Event::Sync(Moment::Before, pattern.into())),
+            event: Some(Event::Sync(SyncMoment::Before, pattern.into())),
             ..self
         }
     }

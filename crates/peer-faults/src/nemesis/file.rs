@@ -21,7 +21,7 @@ mod values;
 use std::time::Duration;
 
 use self::error::{LineError, ParseError};
-use super::bad_fault::BadFault;
+use super::bad_fault::InvalidFault;
 use super::schedule::{HEADER, Schedule, Step, Target, VERSIONS, same_node_origin};
 use super::words::{self, Word};
 
@@ -30,7 +30,7 @@ const BYTE_ORDER_MARK: char = '\u{feff}';
 /// Parses a schedule. `check` returns an error for a step that the test cannot run.
 pub(crate) fn parse(
     text: &str,
-    check: impl Fn(&Step) -> Result<(), BadFault>,
+    check: impl Fn(&Step) -> Result<(), InvalidFault>,
 ) -> Result<Schedule, ParseError> {
     let text = text
         .trim_start_matches(BYTE_ORDER_MARK)
@@ -74,7 +74,7 @@ impl Parser {
     fn parse_line(
         &mut self,
         line: &[Word],
-        check: impl Fn(&Step) -> Result<(), BadFault>,
+        check: impl Fn(&Step) -> Result<(), InvalidFault>,
     ) -> Result<(), LineError> {
         let keywords = words::keywords(line);
         if self.has_ended {
@@ -144,7 +144,7 @@ impl Parser {
     fn parse_fault(
         &self,
         line: &[Word],
-        check: impl Fn(&Step) -> Result<(), BadFault>,
+        check: impl Fn(&Step) -> Result<(), InvalidFault>,
     ) -> Result<Step, LineError> {
         let step = step::parse_step(line, self.now + self.wait)?;
         let target = self.resolve_same_node(&step)?;

@@ -37,7 +37,7 @@ impl Injection {
 
     /// Names the fault, the roles of its nodes and its event. The latter two may be empty.
     pub(crate) fn circumstances(&self) -> [String; 3] {
-        let mut fault = self.played.action.configured();
+        let mut fault = self.played.action.configured_name();
         if self.targets_all {
             fault.push_str(" all");
         }

@@ -16,11 +16,11 @@ use peer_runtime::verdicts::pending_warning::WarningMessage;
 use peer_runtime::verdicts::warning::Warning;
 use tokio::sync::{mpsc, watch};
 
-use super::bad_fault::BadFault;
+use super::bad_fault::InvalidFault;
 use super::coverage::FaultCoverage;
 use super::nodes::cluster::Cluster;
 use super::nodes::crashes;
-use super::nodes::evidence::{Evidence, error};
+use super::nodes::evidence::{FaultEvidence, nemesis_error};
 use super::nodes::inject::Injector;
 use super::nodes::roles::Roles;
 use super::recovery::{Recovery, Stall};
@@ -29,7 +29,7 @@ use super::schedule::{Action, Schedule, Step, Target};
 use super::scheduler::Scheduler;
 use super::trial::{Plan, Trial};
 use super::untested;
-use crate::history::Manner;
+use crate::history::ClientTiming;
 
 /// How many passes a repeated schedule may add until each of its faults has had an effect.
 const MAX_EXTRA_PASSES: u32 = 10;
@@ -69,10 +69,10 @@ impl<'a> Player<'a> {
     }
 
     /// Returns an error with the reason if the step cannot run in this test.
-    pub(super) fn check(&self, step: &Step) -> Result<(), BadFault> {
+    pub(super) fn check(&self, step: &Step) -> Result<(), InvalidFault> {
         if let Target::Role(name) = &step.target {
             if step.trigger.is_some() && name.eq_ignore_ascii_case("it") {
-                return Err(BadFault::Rule(
+                return Err(InvalidFault::Rule(
                     "a trigger cannot aim at a role named `it`, which means the node of the event",
                 ));
             }
@@ -84,7 +84,7 @@ impl<'a> Player<'a> {
         self.cluster.check(step)
     }
 
-    fn check_role(&self, name: &str) -> Result<(), BadFault> {
+    fn check_role(&self, name: &str) -> Result<(), InvalidFault> {
         self.roles.finder(name).map(drop)
     }
 
@@ -111,7 +111,7 @@ impl<'a> Player<'a> {
         if let Some(crash) = &crash {
             self.trial.crash.get_or_init(|| crash.clone());
         }
-        self.recovery.set_client_timing(Manner::default());
+        self.recovery.set_client_timing(ClientTiming::default());
         self.warn_of_vacant_roles(plan);
 
         let evidence = injector.evidence.into_inner();
@@ -212,7 +212,7 @@ impl<'a> Player<'a> {
     /// Warns of the roles that the default faults, a campaign or a regression test have looked for,
     /// but never found.
     fn warn_of_vacant_roles(&self, plan: &Plan) {
-        let looked_up = self.roles.asked.take();
+        let looked_up = self.roles.was_found.take();
         // In a fixed schedule without `repeat`, a line with `where` silently keeps its ranks.
         if !plan.is_drawn && plan.schedule.repeat.is_none() {
             return;
@@ -246,7 +246,7 @@ impl<'a> Player<'a> {
         plan: &Plan,
         outcome: PlayOutcome,
         crash: Option<JudgedIncident>,
-        evidence: &Evidence<'_>,
+        evidence: &FaultEvidence<'_>,
     ) -> Result<(), Error> {
         // If the crash made a restart fail, prefer the restart error, which has more detail.
         let has_failed_restart = outcome.faults.as_ref().is_err_and(Error::is_boot_failed);
@@ -265,20 +265,20 @@ impl<'a> Player<'a> {
                 Err(self.recovery.explain_stall(stall, evidence, nodes).await)
             }
             ScheduleEnd::Stopped
-                if evidence.episode().is_none() && plan.schedule.has_timed_steps() =>
+                if evidence.describe_episode().is_none() && plan.schedule.has_timed_steps() =>
             {
                 let what = "the workload ended before the first fault";
                 let hint = "make the workload repeat its operations in a loop; the nemesis stops \
                             the workload when the run ends";
-                Err(error(DetailedKind::Returned, what).hint(hint))
+                Err(nemesis_error(DetailedKind::Returned, what).hint(hint))
             }
             ScheduleEnd::Stopped | ScheduleEnd::Completed => self.check_file_faults(evidence),
         }
     }
 
     /// Fails if the power losses or the damage to files have tested nothing.
-    fn check_file_faults(&self, evidence: &Evidence<'_>) -> Result<(), Error> {
-        if let Some(losses) = evidence.losses
+    fn check_file_faults(&self, evidence: &FaultEvidence<'_>) -> Result<(), Error> {
+        if let Some(losses) = evidence.power_losses
             && losses.had_files
         {
             self.warn_unless(losses.had_syncs, WarningMessage::NothingSynced);
@@ -290,11 +290,14 @@ impl<'a> Player<'a> {
             return Ok(());
         }
 
-        if evidence.losses.is_some_and(|losses| !losses.had_files) {
+        if evidence
+            .power_losses
+            .is_some_and(|losses| !losses.had_files)
+        {
             let what = "the power losses tested nothing: no node had a file in its directory";
             let hint = "keep the data in the working directory of each node, or choose \
                         `Fault::kill()`";
-            return Err(error(DetailedKind::Returned, what).hint(hint));
+            return Err(nemesis_error(DetailedKind::Returned, what).hint(hint));
         }
 
         // In a shortened schedule, a fault may come before its file exists. The shrinker must not
@@ -306,8 +309,8 @@ impl<'a> Player<'a> {
     }
 
     /// Builds the error for an incident of a node that has ended the run.
-    fn explain_crash(&self, crash: &JudgedIncident, evidence: &Evidence<'_>) -> Error {
-        let last_faults = match evidence.episode() {
+    fn explain_crash(&self, crash: &JudgedIncident, evidence: &FaultEvidence<'_>) -> Error {
+        let last_faults = match evidence.describe_episode() {
             Some(faults) => format!("\nthe nemesis had last injected {faults}"),
             None => String::new(),
         };
@@ -315,7 +318,7 @@ impl<'a> Player<'a> {
         let exit = match (&crash.incident, crash.warning_kind()) {
             (Incident::Exit(exit), None) if !exit.was_stopping() => exit,
             (_, warning_kind) => {
-                let error = error(DetailedKind::Returned, format!("{crash}{last_faults}"));
+                let error = nemesis_error(DetailedKind::Returned, format!("{crash}{last_faults}"));
                 return match warning_kind {
                     Some(kind) => error.hint(Warning::hint(&[kind])),
                     None => error,
@@ -329,7 +332,7 @@ impl<'a> Player<'a> {
         }
         what += &last_faults;
 
-        let error = error(DetailedKind::Returned, what);
+        let error = nemesis_error(DetailedKind::Returned, what);
         let suspect = evidence
             .episode_steps()
             .find(|step| self.is_custom_without_stops_node(step));

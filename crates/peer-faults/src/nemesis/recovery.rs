@@ -16,9 +16,9 @@ use peer_runtime::verdicts::incidents::Incidents;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
 use peer_runtime::verdicts::warning::Warning;
 
-use super::nodes::evidence::{Evidence, error};
+use super::nodes::evidence::{FaultEvidence, nemesis_error};
 use super::trial::Trial;
-use crate::history::{Changes, Manner, Recording, violation};
+use crate::history::{AnyHistory, ChangeCounts, ClientTiming, find_violation};
 
 /// How many operations of each history must succeed between two episodes, unless the test sets
 /// another number.
@@ -65,7 +65,7 @@ impl Stall {
 
 /// Measures what the clients of a history have achieved since the beginning of a gap.
 struct ProgressMeter<'a> {
-    history: &'a dyn Recording,
+    history: &'a dyn AnyHistory,
     /// How many operations had succeeded, and how many had begun, before the gap.
     earlier_successes: usize,
     earlier_operations: usize,
@@ -73,11 +73,11 @@ struct ProgressMeter<'a> {
 
 impl<'a> ProgressMeter<'a> {
     /// Returns `None` if the clients of the history are not running.
-    fn start(history: &'a dyn Recording) -> Option<Self> {
+    fn start(history: &'a dyn AnyHistory) -> Option<Self> {
         Some(Self {
             history,
-            earlier_successes: history.progress()?,
-            earlier_operations: history.begun(),
+            earlier_successes: history.workload_successes()?,
+            earlier_operations: history.operation_count(),
         })
     }
 
@@ -85,20 +85,20 @@ impl<'a> ProgressMeter<'a> {
     fn has_successes(&self, count: usize) -> bool {
         let needed = self.earlier_successes.saturating_add(count);
         self.history
-            .progress()
+            .workload_successes()
             .is_none_or(|successes| successes >= needed)
     }
 
     /// Counts the operations since the beginning of the gap that were to change the state.
-    fn changes(&self) -> Changes {
-        self.history.changes(self.earlier_operations)
+    fn changes(&self) -> ChangeCounts {
+        self.history.count_changes(self.earlier_operations)
     }
 
     /// Whether a change of the state has succeeded, if the clients have tried any and still run.
     fn accepts_changes(&self) -> bool {
         let changes = self.changes();
         let has_tried = changes.failed + changes.running > 0;
-        changes.accepted > 0 || !has_tried || self.history.progress().is_none()
+        changes.accepted > 0 || !has_tried || self.history.workload_successes().is_none()
     }
 
     /// Judges a history whose operations have not succeeded in time. A single success is enough to
@@ -160,9 +160,9 @@ impl Recovery {
     fn warn_of_poor_recovery(&self, meter: &ProgressMeter<'_>, wanted_successes: usize) {
         let history = meter.history;
         let successes = history
-            .progress()
+            .workload_successes()
             .map_or(0, |total| total - meter.earlier_successes);
-        let errors = history.errors(meter.earlier_operations);
+        let errors = history.count_errors(meter.earlier_operations);
 
         let enough_successes = wanted_successes.min(DEFAULT_PROGRESS).min(errors);
         if !meter.has_successes(enough_successes) {
@@ -174,16 +174,16 @@ impl Recovery {
         }
     }
 
-    pub(super) fn set_client_timing(&self, timing: Manner) {
+    pub(super) fn set_client_timing(&self, timing: ClientTiming) {
         for history in self.trial.histories.lock().iter() {
-            history.set_manner(timing);
+            history.set_client_timing(timing);
         }
     }
 
     /// Tells the histories that a fault is healed, so that their clients read the old keys again.
     pub(super) fn notify_fault_ended(&self) {
         for history in self.trial.histories.lock().iter() {
-            history.fault_ended();
+            history.revisit_old_keys();
         }
     }
 
@@ -210,7 +210,7 @@ impl Recovery {
         io_thread::within(deadline, eventually(UNLIMITED, have_all_succeeded)).await;
 
         for history in &histories {
-            history.doubt_silent_clients(healed_at, &format!("{faults} had ended"));
+            history.warn_of_silent_clients(healed_at, &format!("{faults} had ended"));
         }
     }
 
@@ -219,7 +219,7 @@ impl Recovery {
     pub(super) async fn explain_stall(
         &self,
         stall: Stall,
-        evidence: &Evidence<'_>,
+        evidence: &FaultEvidence<'_>,
         nodes: &[Peer],
     ) -> Error {
         let mut lines = vec![self.stall_headline(&stall.kind, evidence)];
@@ -237,10 +237,10 @@ impl Recovery {
                 down.join(", ")
             ));
         }
-        let error = evidence.with_files(error(DetailedKind::Timeout, lines.join("\n")));
+        let error = evidence.with_files(nemesis_error(DetailedKind::Timeout, lines.join("\n")));
 
         for history in self.histories() {
-            if let Some(why) = violation(history).await {
+            if let Some(why) = find_violation(history).await {
                 return error.note(&format!("the history up to here is invalid: {why}"));
             }
         }
@@ -253,13 +253,13 @@ impl Recovery {
         }
     }
 
-    fn stall_headline(&self, kind: &StallKind, evidence: &Evidence<'_>) -> String {
+    fn stall_headline(&self, kind: &StallKind, evidence: &FaultEvidence<'_>) -> String {
         let what = match kind {
             StallKind::NoSuccess => "no operation succeeded".to_owned(),
             StallKind::NoChange => "the cluster answered reads, but accepted no change".to_owned(),
             StallKind::VacantRole(role) => format!("no node had the role `{role}`"),
         };
-        let when = match evidence.episode() {
+        let when = match evidence.describe_episode() {
             Some(faults) => format!("after {faults} had ended"),
             None => "before the first fault".to_owned(),
         };
@@ -268,7 +268,7 @@ impl Recovery {
     }
 
     /// Copies the list of histories, so that its lock is not held during a wait.
-    fn histories(&self) -> Vec<Arc<dyn Recording>> {
+    fn histories(&self) -> Vec<Arc<dyn AnyHistory>> {
         self.trial.histories.lock().clone()
     }
 }

@@ -1,10 +1,10 @@
 //! The nodes that a fault really hits, once its roles have been looked up.
 
-use peer_disk::Moment;
+use peer_disk::SyncMoment;
 use peer_runtime::control::peer::Peer;
 
 use super::nodes::cluster::Cluster;
-use super::schedule::{Action, Event, Holder, Step, Target};
+use super::schedule::{Action, Event, RoleHolder, Step, Target};
 
 pub(super) struct ResolvedTarget {
     /// The nodes that the fault hits. A role may add a peer that is no node of the nemesis.
@@ -83,8 +83,8 @@ impl ResolvedTarget {
             // The event of a sync is displayed with its own verb, `syncing` or `synced`.
             let verb = match event {
                 Event::Line(_) => "printed ",
-                Event::Sync(Moment::Before, _) => "began ",
-                Event::Sync(Moment::After, _) => "",
+                Event::Sync(SyncMoment::Before, _) => "began ",
+                Event::Sync(SyncMoment::After, _) => "",
             };
             parts.push(format!("after {subject} {verb}{event}"));
         }
@@ -93,11 +93,11 @@ impl ResolvedTarget {
 }
 
 /// Returns the holders that are among the nodes of the nemesis, with their ranks.
-pub(super) fn holders_by_rank(cluster: &Cluster, holders: &[(String, Peer)]) -> Vec<Holder> {
+pub(super) fn holders_by_rank(cluster: &Cluster, holders: &[(String, Peer)]) -> Vec<RoleHolder> {
     holders
         .iter()
         .filter_map(|(role, node)| {
-            Some(Holder {
+            Some(RoleHolder {
                 role: role.clone(),
                 rank: cluster.rank_of(node)?,
             })

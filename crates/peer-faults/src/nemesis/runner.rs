@@ -16,7 +16,7 @@ use super::injection::Injection;
 use super::nodes::cluster::Cluster;
 use super::nodes::inject::Injector;
 use super::nodes::roles::Roles;
-use super::nodes::triggers::Source;
+use super::nodes::triggers::EventSource;
 use super::recovery::Recovery;
 use super::resolved_target::{ObservedEvent, ResolvedTarget};
 use super::schedule::{Event, Step, Target, same_node_origin};
@@ -98,11 +98,11 @@ impl FaultRunner<'_, '_, '_> {
         &self,
         index: usize,
         opens_episode: bool,
-        source: Source,
+        source: EventSource,
         event: &Event,
     ) -> Result<(), Error> {
         let step = &self.steps[index];
-        let Source { rank, at, hold } = source;
+        let EventSource { rank, at, hold } = source;
         let delay = step
             .trigger
             .as_ref()
@@ -114,7 +114,7 @@ impl FaultRunner<'_, '_, '_> {
         let holders = Cell::new(Vec::new());
         let looking_up_roles = async {
             if !delay.is_zero() && matches!(step.target, Target::Source | Target::Ranks(_)) {
-                holders.set(self.roles.holders("", &[]).await);
+                holders.set(self.roles.find_other_holders("", &[]).await);
             }
         };
 
@@ -218,10 +218,11 @@ impl FaultRunner<'_, '_, '_> {
         let index = fault.index;
         let target = &fault.target;
         let played = target.played_step(&self.steps[index], self.cluster);
-        self.injector
-            .evidence
-            .borrow_mut()
-            .began(index, played.clone(), fault.opens_episode);
+        self.injector.evidence.borrow_mut().record_begin(
+            index,
+            played.clone(),
+            fault.opens_episode,
+        );
 
         let injection = Injection {
             index,

@@ -24,12 +24,12 @@
 use std::fmt;
 use std::time::Duration;
 
-use peer_disk::Moment;
+use peer_disk::SyncMoment;
 use peer_report::facts::clock_fault::ClockFault;
-use peer_report::render::phrases::counted;
+use peer_report::render::phrases::count_with_noun;
 
 use super::words::quoted;
-use crate::history::Manner;
+use crate::history::ClientTiming;
 
 /// The start of the first line of a schedule file. The format version follows it.
 pub(super) const HEADER: &str = "peer schedule";
@@ -58,7 +58,7 @@ pub(crate) struct Schedule {
     /// effect.
     pub(super) repeat: Option<u32>,
     /// How the schedule changes the timing of the clients.
-    pub(super) clients: Manner,
+    pub(super) clients: ClientTiming,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -73,7 +73,7 @@ pub(crate) struct Step {
     pub(super) trigger: Option<Trigger>,
     /// The holders of roles that the ranks of the target assume. If another node has such a role
     /// when the fault begins, the two nodes change places.
-    pub(super) holders: Vec<Holder>,
+    pub(super) holders: Vec<RoleHolder>,
 }
 
 /// Makes a fault begin `delay` after an event on any node.
@@ -88,12 +88,12 @@ pub(super) enum Event {
     /// A node has printed a line that contains this text.
     Line(String),
     /// A node syncs a file that matches this pattern.
-    Sync(Moment, String),
+    Sync(SyncMoment, String),
 }
 
 /// The node that has a role.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Holder {
+pub(super) struct RoleHolder {
     pub(super) role: String,
     pub(super) rank: usize,
 }
@@ -118,7 +118,7 @@ pub(super) enum Action {
     Ring,
     /// Each node chooses its file, and the place in it, with `seed` plus its rank.
     Damage {
-        harm: Harm,
+        harm: DamageKind,
         seed: u64,
         pattern: String,
     },
@@ -128,7 +128,7 @@ pub(super) enum Action {
 
 /// What happens to a damaged file.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Harm {
+pub(super) enum DamageKind {
     FlipBit,
     Truncate,
 }
@@ -188,12 +188,12 @@ impl Schedule {
     }
 
     /// Counts the faults, and names them if they are few: ``1 fault (`kill 0 for 1s`) 3 times``.
-    pub(crate) fn brief(&self) -> String {
+    pub(crate) fn short_description(&self) -> String {
         const MAX_NAMED_FAULTS: usize = 2;
 
-        let mut text = counted(self.steps.len(), "fault");
+        let mut text = count_with_noun(self.steps.len(), "fault");
         if (1..=MAX_NAMED_FAULTS).contains(&self.steps.len()) {
-            text += &format!(" ({})", listed(&self.steps));
+            text += &format!(" ({})", list_faults(&self.steps));
         }
         if let Some(passes) = self.repeat
             && passes > 1
@@ -237,7 +237,7 @@ impl Schedule {
 
     /// Returns the first version of the format that can express this schedule.
     fn format_version(&self) -> usize {
-        if self.repeat.is_some() || self.clients != Manner::default() {
+        if self.repeat.is_some() || self.clients != ClientTiming::default() {
             return 6;
         }
 
@@ -255,7 +255,7 @@ pub(super) fn same_node_origin(earlier_steps: &[Step]) -> Option<&Step> {
 }
 
 /// Lists faults for a message: `` `a`, `b` and `c` ``. A long list keeps only its last entries.
-pub(super) fn listed(faults: impl IntoIterator<Item: fmt::Display>) -> String {
+pub(super) fn list_faults(faults: impl IntoIterator<Item: fmt::Display>) -> String {
     const MAX_ENTRIES: usize = 6;
 
     let mut entries: Vec<String> = faults
@@ -327,7 +327,7 @@ impl Step {
     /// Describes the configured fault from which this step was drawn, without its concrete ranks
     /// and timing. For example, `kill 0,2 for 1s` gives `kill of 2 nodes`.
     pub(super) fn configured_fault(&self) -> String {
-        let action = self.action.configured();
+        let action = self.action.configured_name();
         let fault = match &self.target {
             Target::Ranks(ranks) => match &self.holders[..] {
                 [holder] if *ranks == [holder.rank] => format!("{action} {}", holder.role),
@@ -346,7 +346,7 @@ impl Step {
 
     /// Returns the first version of the format that can express this step.
     fn format_version(&self) -> usize {
-        let waits_for_sync_start = matches!(self.event(), Some(Event::Sync(Moment::Before, _)));
+        let waits_for_sync_start = matches!(self.event(), Some(Event::Sync(SyncMoment::Before, _)));
         let syntax_version = if self.target == Target::Same || waits_for_sync_start {
             6
         } else if self.trigger.is_some() || !self.holders.is_empty() {
@@ -383,7 +383,7 @@ impl Action {
     }
 
     /// Describes the action without the seed that a schedule has drawn for it.
-    pub(super) fn configured(&self) -> String {
+    pub(super) fn configured_name(&self) -> String {
         match self {
             Self::TornPowerOff(_) => "torn_power_off".to_owned(),
             Self::Damage { harm, pattern, .. } => format!("{harm} {}", quoted(pattern)),
@@ -405,7 +405,7 @@ impl Action {
 }
 
 /// Whether `name` is a valid role name in a schedule file.
-pub(super) fn is_role(name: &str) -> bool {
+pub(super) fn is_role_name(name: &str) -> bool {
     let is_word = name.starts_with(char::is_alphabetic)
         && name
             .chars()
@@ -453,7 +453,7 @@ impl fmt::Display for Step {
         if let Some(Trigger { event, delay }) = &self.trigger {
             write!(f, " when {event} after {delay:?}")?;
         }
-        for (index, Holder { role, rank }) in self.holders.iter().enumerate() {
+        for (index, RoleHolder { role, rank }) in self.holders.iter().enumerate() {
             let keyword = if index == 0 { "where" } else { "and" };
             write!(f, " {keyword} {role} is {rank}")?;
         }
@@ -465,8 +465,8 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Line(text) => f.write_str(&quoted(text)),
-            Self::Sync(Moment::Before, pattern) => write!(f, "syncing {}", quoted(pattern)),
-            Self::Sync(Moment::After, pattern) => write!(f, "synced {}", quoted(pattern)),
+            Self::Sync(SyncMoment::Before, pattern) => write!(f, "syncing {}", quoted(pattern)),
+            Self::Sync(SyncMoment::After, pattern) => write!(f, "synced {}", quoted(pattern)),
         }
     }
 }
@@ -492,13 +492,13 @@ impl fmt::Display for Action {
                 seed,
                 pattern,
             } => write!(f, "{harm} {seed} {}", quoted(pattern)),
-            Self::Custom(name) if is_role(name) => write!(f, "custom {name}"),
+            Self::Custom(name) if is_role_name(name) => write!(f, "custom {name}"),
             Self::Custom(name) => write!(f, "custom {}", quoted(name)),
         }
     }
 }
 
-impl fmt::Display for Harm {
+impl fmt::Display for DamageKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::FlipBit => "flip_bit",

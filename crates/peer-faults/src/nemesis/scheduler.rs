@@ -35,14 +35,14 @@ use super::coverage::Overlaps;
 use super::drawing::round_events::RoundLog;
 use super::nodes::board::Board;
 use super::nodes::cluster::Cluster;
-use super::nodes::evidence::Evidence;
+use super::nodes::evidence::FaultEvidence;
 use super::nodes::roles::{self, Roles};
-use super::nodes::triggers::{self, Armed, Sign, Source};
+use super::nodes::triggers::{self, ArmedSteps, EventSource, NodeEvent};
 use super::recovery::{DEFAULT_PROGRESS, Recovery, Stall};
 use super::resolved_target::{ResolvedTarget, holders_by_rank};
-use super::schedule::{Event, Holder, Schedule, Step, Target};
+use super::schedule::{Event, RoleHolder, Schedule, Step, Target};
 use super::timeline::{self, Transition};
-use crate::history::Manner;
+use crate::history::ClientTiming;
 
 /// How long the schedule stands still during a fault for a restart, or for the function `begin` of
 /// a custom fault. After that it goes on beside them.
@@ -68,7 +68,7 @@ pub(super) enum Start {
     },
     /// The event of the step's trigger has occurred. For a sync, `event` has the actual path in
     /// place of the pattern.
-    AfterEvent { source: Source, event: Event },
+    AfterEvent { source: EventSource, event: Event },
 }
 
 pub(super) struct Scheduler<'a, 'r> {
@@ -93,9 +93,9 @@ pub(super) struct Scheduler<'a, 'r> {
 
 impl Scheduler<'_, '_> {
     /// Plays the schedule to its end.
-    pub(super) async fn run(self, evidence: &RefCell<Evidence<'_>>) -> Result<(), Stall> {
+    pub(super) async fn run(self, evidence: &RefCell<FaultEvidence<'_>>) -> Result<(), Stall> {
         let steps = &self.schedule.steps;
-        let armed = RefCell::new(Armed::new(steps));
+        let armed = RefCell::new(ArmedSteps::new(steps));
 
         let has_sync_triggers = steps
             .iter()
@@ -115,7 +115,12 @@ impl Scheduler<'_, '_> {
     }
 
     /// Logs a line or a sync of a node, and fires the first armed step that waits for it.
-    fn handle_event(&self, armed: &RefCell<Armed<'_>>, sign: Sign<'_>, mut source: Source) {
+    fn handle_event(
+        &self,
+        armed: &RefCell<ArmedSteps<'_>>,
+        sign: NodeEvent<'_>,
+        mut source: EventSource,
+    ) {
         if let Some(log) = self.round_log {
             let started_at = self.cluster.scope.started_at();
             let at = source.at.saturating_duration_since(started_at);
@@ -138,8 +143,8 @@ impl Scheduler<'_, '_> {
             return;
         };
         let event = match sign {
-            Sign::Sync(moment, path) => Event::Sync(moment, path.display().to_string()),
-            Sign::Line(_) => awaited_event.clone(),
+            NodeEvent::Sync(moment, path) => Event::Sync(moment, path.display().to_string()),
+            NodeEvent::Line(_) => awaited_event.clone(),
         };
         if !step.holds_sync() {
             // The sync was held for another armed step, so let it go on.
@@ -149,7 +154,7 @@ impl Scheduler<'_, '_> {
     }
 
     /// Whether an armed step can use an event from this source.
-    fn can_fire(&self, step: &Step, source: &Source) -> bool {
+    fn can_fire(&self, step: &Step, source: &EventSource) -> bool {
         // A sync that began just before the step was armed is not held.
         if step.holds_sync() && source.hold.is_none() {
             return false;
@@ -190,8 +195,8 @@ impl Scheduler<'_, '_> {
     /// Plays all passes, and then warns of the clients that have not recovered.
     async fn play_passes(
         &self,
-        armed: &RefCell<Armed<'_>>,
-        evidence: &RefCell<Evidence<'_>>,
+        armed: &RefCell<ArmedSteps<'_>>,
+        evidence: &RefCell<FaultEvidence<'_>>,
     ) -> Result<(), Stall> {
         self.recovery.set_client_timing(self.schedule.clients);
         let mut healed_at = self.play_pass(armed).await?;
@@ -202,8 +207,8 @@ impl Scheduler<'_, '_> {
         }
 
         // A patient client would look like one that has not recovered.
-        self.recovery.set_client_timing(Manner::default());
-        let last_faults = evidence.borrow().episode();
+        self.recovery.set_client_timing(ClientTiming::default());
+        let last_faults = evidence.borrow().describe_episode();
         if let Some(faults) = last_faults {
             self.recovery
                 .warn_of_silent_clients(healed_at, &faults)
@@ -214,7 +219,7 @@ impl Scheduler<'_, '_> {
 
     /// Goes through the transitions of the schedule once, and returns when the last fault was
     /// healed. A stall can occur only while no fault is on the board.
-    async fn play_pass(&self, armed: &RefCell<Armed<'_>>) -> Result<Instant, Stall> {
+    async fn play_pass(&self, armed: &RefCell<ArmedSteps<'_>>) -> Result<Instant, Stall> {
         let has_overlaps = self.schedule.has_overlaps();
         // The steps that have begun and not ended, according to the schedule.
         let mut active = BTreeSet::new();
@@ -379,12 +384,16 @@ impl Scheduler<'_, '_> {
         let is_custom = step.action.is_custom();
         loop {
             self.board
-                .until(|faults| faults.admit(active, is_custom))
+                .until(|faults| faults.may_begin_next(active, is_custom))
                 .await;
             let result = self.resolve_target(step).await;
 
             // A trigger may have fired a custom fault meanwhile, for which a custom step must wait.
-            if !is_custom || self.board.read(|faults| faults.admit(active, is_custom)) {
+            if !is_custom
+                || self
+                    .board
+                    .read(|faults| faults.may_begin_next(active, is_custom))
+            {
                 return result;
             }
         }
@@ -408,12 +417,12 @@ impl Scheduler<'_, '_> {
         &self,
         step: &Step,
         ranks: &[usize],
-        assumed: &[Holder],
+        assumed: &[RoleHolder],
     ) -> ResolvedTarget {
         let nodes = &self.cluster.nodes;
-        let holders = self.roles.holders("", assumed).await;
+        let holders = self.roles.find_other_holders("", assumed).await;
         let actual = holders_by_rank(self.cluster, &holders);
-        let followed_ranks = roles::recast(ranks, nodes.len(), assumed, &actual);
+        let followed_ranks = roles::translate_ranks(ranks, nodes.len(), assumed, &actual);
 
         // The new holder of a role may lack what the fault needs, such as a disk.
         let ranks = if self.can_hit(step, followed_ranks.clone()) {
@@ -431,12 +440,12 @@ impl Scheduler<'_, '_> {
     async fn resolve_role(&self, role: &str) -> Result<ResolvedTarget, Stall> {
         let node = self
             .roles
-            .holder(role, self.board, self.recovery.limit)
+            .wait_for_holder(role, self.board, self.recovery.limit)
             .await
             .map_err(|last_attempt| Stall::vacant_role(role, last_attempt))?;
 
         let mut holders = vec![(role.to_owned(), node.clone())];
-        holders.extend(self.roles.holders(role, &[]).await);
+        holders.extend(self.roles.find_other_holders(role, &[]).await);
         Ok(ResolvedTarget {
             nodes: vec![node],
             holders,

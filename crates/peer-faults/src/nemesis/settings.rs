@@ -15,12 +15,12 @@ pub(crate) const PLAYED_FILE: &str = "played.txt";
 /// The size limit for the schedule file that `PEER_NEMESIS` names.
 const MAX_FILE_BYTES: u64 = 16 << 20;
 /// The time limit for shrinking when `PEER_SHRINK` is enabled without a duration.
-pub(crate) const SHRINK: Duration = Duration::from_secs(10 * 60);
+pub(crate) const DEFAULT_SHRINK_TIME: Duration = Duration::from_secs(10 * 60);
 
 /// Returns the time limit for shrinking a failing schedule, or `None` if shrinking is off.
 pub(crate) fn shrink_limit() -> Result<Option<Duration>, String> {
     let parse = |text: &str| match setting::parse_switch(text) {
-        Ok(is_on) => Ok(is_on.then_some(SHRINK)),
+        Ok(is_on) => Ok(is_on.then_some(DEFAULT_SHRINK_TIME)),
         Err(_) => setting::parse_duration(text).map(Some),
     };
     setting::parse_variable("PEER_SHRINK", parse)

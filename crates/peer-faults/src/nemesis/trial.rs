@@ -7,17 +7,17 @@ use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::setting;
-use peer_report::render::phrases::counted;
+use peer_report::render::phrases::count_with_noun;
 use peer_runtime::scope::{self, Scope};
 use peer_runtime::verdicts::incident::JudgedIncident;
 
 use super::drawing::guide::Guide;
 use super::drawing::round_events::RoundLog;
-use super::drawing::shrink::Timing;
+use super::drawing::shrink::RunTiming;
 use super::injection::{self, Injection};
 use super::schedule::Schedule;
 use super::timeline;
-use crate::history::{self, HistoryOwner, Recording};
+use crate::history::{self, AnyHistory, HistoryOwner};
 use crate::network::Net;
 use crate::seed;
 
@@ -36,7 +36,7 @@ pub(crate) struct Trial {
     /// The seed of a round after the first. It overrides `PEER_SEED`.
     pub(crate) round_seed: Option<u64>,
     /// Set in a round of a campaign.
-    pub(crate) hunt: Option<Hunt>,
+    pub(crate) campaign_round: Option<CampaignRound>,
     /// Set when the nemesis begins to play.
     pub(crate) plan: OnceLock<Plan>,
     /// The faults, in the order in which they began.
@@ -45,7 +45,7 @@ pub(crate) struct Trial {
     pub(crate) slowest_recovery: Mutex<Duration>,
     /// The incident of a node that has ended the run.
     pub(crate) crash: OnceLock<JudgedIncident>,
-    pub(crate) histories: Arc<Mutex<Vec<Arc<dyn Recording>>>>,
+    pub(crate) histories: Arc<Mutex<Vec<Arc<dyn AnyHistory>>>>,
     /// The seed of the workloads, once a client or the nemesis has needed it.
     pub(crate) seed: Arc<OnceLock<u64>>,
 }
@@ -81,35 +81,35 @@ impl Plan {
 }
 
 /// What a campaign and the nemesis of one of its rounds share.
-pub(crate) struct Hunt {
+pub(crate) struct CampaignRound {
     /// The first round is an ordinary run.
     pub(crate) is_first: bool,
     /// `None` if `PEER_GUIDE` is off.
     pub(crate) guide: Option<Arc<Mutex<Guide>>>,
     /// What the nodes have printed and synced.
     pub(crate) log: Mutex<RoundLog>,
-    pub(crate) fitness: Arc<Fitness>,
+    pub(crate) eligibility: Arc<CampaignEligibility>,
 }
 
 /// Whether a test can run in rounds. The nemesis of the first round sets this to its seed, or to
 /// the reason why the test cannot.
-pub(crate) type Fitness = OnceLock<Result<u64, &'static str>>;
+pub(crate) type CampaignEligibility = OnceLock<Result<u64, &'static str>>;
 
 impl Trial {
     /// Makes this the trial of `scope`, which must be new.
-    pub(crate) fn watch(self: &Arc<Self>, scope: &Scope) {
+    pub(crate) fn attach_to(self: &Arc<Self>, scope: &Scope) {
         scope.get_or_init_trial(|| Arc::clone(self));
     }
 
     /// Returns the trial of `scope`, and creates one if there is none.
-    pub(crate) fn of(scope: &Scope) -> Arc<Self> {
+    pub(crate) fn of_scope(scope: &Scope) -> Arc<Self> {
         scope.get_or_init_trial(Arc::default)
     }
 
     /// Returns the trial for a new nemesis in `scope`, or `None` if the scope allows no further
     /// nemesis. Only the first nemesis of a test appears in its report.
     pub(super) fn for_nemesis(scope: &Scope) -> Option<Arc<Self>> {
-        let trial = Self::of(scope);
+        let trial = Self::of_scope(scope);
         let has_nemesis = trial.plan.get().is_some();
 
         if !scope.is_test() {
@@ -146,19 +146,19 @@ impl Trial {
 
     /// Returns the state of the round if this is a round of a campaign. The only run of a test that
     /// cannot have rounds does not count.
-    pub(crate) fn round(&self) -> Option<&Hunt> {
-        self.hunt
+    pub(crate) fn round(&self) -> Option<&CampaignRound> {
+        self.campaign_round
             .as_ref()
-            .filter(|round| round.fitness.get().is_some_and(Result::is_ok))
+            .filter(|round| round.eligibility.get().is_some_and(Result::is_ok))
     }
 
     /// Returns the state of the round if this is a round of a campaign, but not the first.
-    pub(super) fn later_round(&self) -> Option<&Hunt> {
-        self.hunt.as_ref().filter(|round| !round.is_first)
+    pub(super) fn later_round(&self) -> Option<&CampaignRound> {
+        self.campaign_round.as_ref().filter(|round| !round.is_first)
     }
 
     /// Returns the schedule that repeats the injected faults, or `None` if no nemesis has run.
-    pub(crate) fn played(&self) -> Option<Schedule> {
+    pub(crate) fn played_schedule(&self) -> Option<Schedule> {
         let planned = &self.plan.get()?.schedule;
         let mut injected = self.injected.lock().clone();
         let mut played = injection::played_schedule(planned, &injected);
@@ -182,10 +182,10 @@ impl Trial {
 
     /// Returns what this run has shown about the time that further runs need and have. Returns
     /// `None` if the attempt has no time limit.
-    pub(crate) fn timing(&self) -> Option<Timing> {
+    pub(crate) fn timing(&self) -> Option<RunTiming> {
         let first_fault_at = self.injected.lock().first().map(|first| first.began);
         let set_up_time = first_fault_at.unwrap_or_default();
-        Some(Timing {
+        Some(RunTiming {
             room: self.timetrap?.saturating_sub(set_up_time),
             recovery: *self.slowest_recovery.lock(),
         })
@@ -193,11 +193,11 @@ impl Trial {
 
     /// Whether faults of two lanes have taken effect and overlapped.
     pub(crate) fn had_overlap(&self) -> bool {
-        injection::have_lanes_overlapped(&self.effective())
+        injection::have_lanes_overlapped(&self.effective_injections())
     }
 
     /// Returns the faults that have taken effect.
-    pub(crate) fn effective(&self) -> Vec<Injection> {
+    pub(crate) fn effective_injections(&self) -> Vec<Injection> {
         self.injected
             .lock()
             .iter()
@@ -207,23 +207,23 @@ impl Trial {
     }
 
     /// Counts the operations of all histories.
-    pub(crate) fn operations(&self) -> usize {
+    pub(crate) fn count_operations(&self) -> usize {
         self.histories
             .lock()
             .iter()
-            .map(|history| history.begun())
+            .map(|history| history.operation_count())
             .sum()
     }
 
     /// Describes a run that has passed. Returns `None` if no nemesis has run.
     pub(crate) fn summary(&self) -> Option<String> {
         let plan = self.plan.get()?;
-        let faults = counted(self.effective().len(), "fault");
+        let faults = count_with_noun(self.effective_injections().len(), "fault");
         let mut summary = format!("the nemesis injected {faults}");
 
-        let operations = self.operations();
+        let operations = self.count_operations();
         if operations > 0 {
-            summary += &format!(" beside {}", counted(operations, "operation"));
+            summary += &format!(" beside {}", count_with_noun(operations, "operation"));
         }
         if let Some(seed) = plan.seed.or(self.seed.get().copied()) {
             summary += &format!("; PEER_SEED={seed}");
@@ -250,7 +250,7 @@ impl Trial {
 
 /// Installs a hook that attaches each new history to the scope of the thread that creates it.
 pub(crate) fn watch_histories() {
-    history::observe(attach_history);
+    history::install_observer(attach_history);
 }
 
 /// Returns a seed for a test that has set none. It is that of the network, so that a single
@@ -262,13 +262,13 @@ pub(super) fn default_seed() -> u64 {
     }
     match Net::current() {
         Some(net) => net.seed(),
-        None => seed::fresh(),
+        None => seed::random_seed(),
     }
 }
 
-fn attach_history(history: Arc<dyn Recording>) -> Option<HistoryOwner> {
+fn attach_history(history: Arc<dyn AnyHistory>) -> Option<HistoryOwner> {
     let scope = scope::scope();
-    let trial = Trial::of(&scope);
+    let trial = Trial::of_scope(&scope);
     let mut histories = trial.histories.lock();
     if !scope.is_test() {
         // The scope of the program has no report that would show a history after its last handle is
@@ -279,8 +279,8 @@ fn attach_history(history: Arc<dyn Recording>) -> Option<HistoryOwner> {
     let seed = trial.history_seed(histories.len());
     histories.push(history);
     Some(HistoryOwner {
-        since: scope.started_at(),
-        consumers: Arc::clone(scope.error_consumers()),
+        started_at: scope.started_at(),
+        error_consumers: Arc::clone(scope.error_consumers()),
         incidents: Arc::clone(scope.incidents()),
         seed,
         heal: || Box::pin(crate::healing::heal_all()),

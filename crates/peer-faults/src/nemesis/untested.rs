@@ -66,27 +66,27 @@ pub(super) fn may_another_pass_refute(warnings: &[PendingWarning]) -> bool {
 /// What a campaign has not tested. Only its first round has all faults of the test, so only that
 /// round adds warnings. Any round can refute them.
 #[derive(Default)]
-pub(crate) struct Untested {
+pub(crate) struct UntestedFaults {
     /// The warnings that no round has refuted. `None` until the first round has ended.
     warnings: Option<Vec<WarningMessage>>,
     /// Rounds run side by side, so later ones may end before the first. They wait here for it.
-    waiting_rounds: Vec<Effects>,
+    waiting_rounds: Vec<RoundEffects>,
 }
 
 /// What the faults of one round have and have not done.
-pub(crate) struct Effects {
+pub(crate) struct RoundEffects {
     /// The round's warnings about faults, both active and withdrawn.
-    pub(crate) caveats: Vec<PendingWarning>,
+    pub(crate) warnings: Vec<PendingWarning>,
     /// Whether faults of two lanes have overlapped.
     pub(crate) had_overlap: bool,
     pub(crate) has_passed: bool,
 }
 
-impl Untested {
+impl UntestedFaults {
     /// Takes account of a round that has ended.
-    pub(crate) fn add(&mut self, mut round: Effects, is_first: bool) {
+    pub(crate) fn add_round(&mut self, mut round: RoundEffects, is_first: bool) {
         if is_first {
-            self.warnings = Some(active_messages(&round.caveats).cloned().collect());
+            self.warnings = Some(active_messages(&round.warnings).cloned().collect());
             // The first round has already withdrawn the warnings of the lanes that overlapped. Its
             // overlaps must not refute the warnings of its other lanes.
             round.had_overlap = false;
@@ -107,23 +107,23 @@ impl Untested {
     }
 
     /// Returns the warnings that no round has refuted so far.
-    pub(crate) fn doubts(&self) -> &[WarningMessage] {
+    pub(crate) fn unrefuted_warnings(&self) -> &[WarningMessage] {
         self.warnings.as_deref().unwrap_or_default()
     }
 }
 
-impl Effects {
+impl RoundEffects {
     fn refutes(&self, message: &WarningMessage) -> bool {
         match message {
             WarningMessage::LaneNeverOverlapped(_) => self.had_overlap,
             // These are not raised in advance, so no round withdraws them. A round refutes them by
             // passing without them.
             WarningMessage::Overload { .. } | WarningMessage::NoTraffic(_) => {
-                let has_same_kind = active_messages(&self.caveats)
+                let has_same_kind = active_messages(&self.warnings)
                     .any(|other| discriminant(other) == discriminant(message));
                 self.has_passed && !has_same_kind
             }
-            _ => is_refuted(message, &self.caveats),
+            _ => is_refuted(message, &self.warnings),
         }
     }
 
@@ -135,7 +135,7 @@ impl Effects {
         let (FaultNotRun(fault) | TriggerNotFired(fault)) = message else {
             return None;
         };
-        active_messages(&self.caveats)
+        active_messages(&self.warnings)
             .find(|other| matches!(other, FaultIdle(idle) if idle == fault))
     }
 }
@@ -145,15 +145,15 @@ mod tests {
     use super::WarningMessage::*;
     use super::*;
 
-    fn round(active: &[WarningMessage], withdrawn: &[WarningMessage]) -> Effects {
+    fn round(active: &[WarningMessage], withdrawn: &[WarningMessage]) -> RoundEffects {
         let mut warnings: Vec<_> = active.iter().cloned().map(PendingWarning::new).collect();
         for message in withdrawn {
             let warning = PendingWarning::new(message.clone());
             warning.withdraw();
             warnings.push(warning);
         }
-        Effects {
-            caveats: warnings,
+        RoundEffects {
+            warnings: warnings,
             had_overlap: false,
             has_passed: true,
         }
@@ -162,12 +162,12 @@ mod tests {
     #[test]
     fn a_doubt_stands_unless_any_round_has_had_its_effect() {
         let [a, b, c] = ["a", "b", "c"].map(|name| move || name.to_owned());
-        let mut untested = Untested::default();
-        untested.add(
+        let mut untested = UntestedFaults::default();
+        untested.add_round(
             round(&[FaultNotRun(c())], &[NoTear(b()), RoleNotFound(b())]),
             false,
         );
-        untested.add(
+        untested.add_round(
             round(
                 &[
                     NoTear(a()),
@@ -179,17 +179,20 @@ mod tests {
             ),
             true,
         );
-        untested.add(
+        untested.add_round(
             round(&[FaultIdle(b())], &[FaultIdle(a()), TriggerNotFired(b())]),
             false,
         );
-        assert_eq!(untested.doubts(), [RoleNotFound(a()), FaultIdle(b())]);
+        assert_eq!(
+            untested.unrefuted_warnings(),
+            [RoleNotFound(a()), FaultIdle(b())]
+        );
     }
 
     #[test]
     fn a_schedule_needs_a_pass_only_for_what_chance_can_give() {
         let needs = |active: &[WarningMessage], withdrawn: &[WarningMessage]| {
-            let warnings = round(active, withdrawn).caveats;
+            let warnings = round(active, withdrawn).warnings;
             withdraw_refuted(&warnings);
             may_another_pass_refute(&warnings)
         };

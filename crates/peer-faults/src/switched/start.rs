@@ -30,7 +30,7 @@ pub(crate) async fn start_network(
     redirect_process().map_err(|error| creation_error(DetailedKind::NotAvailable, error))?;
     let configured_seed =
         setting::seed().map_err(|error| creation_error(DetailedKind::BadOption, error))?;
-    let seed = seed.or(configured_seed).unwrap_or_else(seed::fresh);
+    let seed = seed.or(configured_seed).unwrap_or_else(seed::random_seed);
 
     let SpawnedProcess {
         process,

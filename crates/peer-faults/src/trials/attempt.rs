@@ -15,7 +15,7 @@ use super::run::{FinishedRun, RunMode, run_test};
 use super::shrinking::ShrinkSession;
 use crate::nemesis::drawing::shrink::MEASUREMENTS;
 use crate::nemesis::{Trial, shrink_limit};
-use crate::seed::Drawing;
+use crate::seed::SeedVersion;
 
 /// Runs one attempt of a test. If the attempt fails, adds the fault schedule to the outcome.
 ///
@@ -53,7 +53,7 @@ fn seed_of_round(round: u32) -> Option<u64> {
 
     // The harness reports an invalid `PEER_SEED`.
     let first_seed = setting::seed().ok().flatten()?;
-    Some(Drawing::of(first_seed).of_round(first_seed, round))
+    Some(SeedVersion::of_seed(first_seed).round_seed(first_seed, round))
 }
 
 /// Returns for how long an attempt that passes is run again. The user may want to shrink a saved
@@ -86,7 +86,7 @@ pub(super) fn finish_attempt(mut run: FinishedRun, context: &AttemptContext<'_>)
     if run.replay_file.is_none() {
         return run.outcome;
     }
-    let Some(played) = run.trial.played() else {
+    let Some(played) = run.trial.played_schedule() else {
         return run.outcome;
     };
     let can_shrink = !played.steps.is_empty();
@@ -98,7 +98,7 @@ pub(super) fn finish_attempt(mut run: FinishedRun, context: &AttemptContext<'_>)
     {
         context.send_note(RunNote::Progress(format!(
             "failed with {}; shrinking for up to {}",
-            played.brief(),
+            played.short_description(),
             humantime::format_duration(limit)
         )));
         shrink(&session, &mut run.outcome, context);

@@ -34,7 +34,7 @@ use peer_base::util::setting;
 use peer_harness::event::RunNote;
 use peer_harness::outcome::AttemptOutcome;
 use peer_harness::run::nemesis::{AttemptContext, CampaignContext, CampaignOutcome};
-use peer_report::campaign::{Campaign, State};
+use peer_report::campaign::{Campaign, CampaignState};
 use peer_report::problem::Problem;
 use peer_report::verdict::{ShouldPanic, TestVerdict};
 use peer_runtime::verdicts::pending_warning::WarningMessage;
@@ -47,8 +47,11 @@ use super::run::{FinishedRun, RunMode, discard_outcome, run_test};
 use super::shrink_queue::ShrinkQueue;
 use super::shrinking::ShrinkSession;
 use super::tally::{PlayedRound, Tally};
-use crate::nemesis::{Effects, Fitness, Guide, Hunt, SHRINK, Sightings, Trial, shrink_limit};
-use crate::seed::Drawing;
+use crate::nemesis::{
+    CampaignEligibility, CampaignRound, DEFAULT_SHRINK_TIME, Guide, RoundEffects, RoundEvents,
+    Trial, shrink_limit,
+};
+use crate::seed::SeedVersion;
 
 const FIRST_ROUND: u32 = 1;
 
@@ -67,7 +70,7 @@ pub(crate) fn run_campaign(harness: &CampaignContext<'_>) -> CampaignOutcome {
 
         let _no_nemesis = NoNemesisGuard(&runner.fitness);
         let trial = Trial {
-            hunt: Some(runner.hunt_for(FIRST_ROUND)),
+            campaign_round: Some(runner.hunt_for(FIRST_ROUND)),
             ..Trial::default()
         };
         let run = run_test(context, trial, RunMode::Announced);
@@ -90,7 +93,7 @@ pub(crate) fn run_campaign(harness: &CampaignContext<'_>) -> CampaignOutcome {
 
 /// Records on drop that the test has no nemesis, unless its nemesis has begun. That ends the wait
 /// in [`CampaignRunner::start_workers`], even if the first round panics.
-struct NoNemesisGuard<'a>(&'a Fitness);
+struct NoNemesisGuard<'a>(&'a CampaignEligibility);
 
 impl Drop for NoNemesisGuard<'_> {
     fn drop(&mut self) {
@@ -105,7 +108,7 @@ struct CampaignRunner<'a> {
     /// Learns the events of the nodes from each round. `None` if `PEER_GUIDE` is off.
     guide: Option<Arc<Mutex<Guide>>>,
     /// The seed of the first round, or the reason why the test cannot run in rounds.
-    fitness: Arc<Fitness>,
+    fitness: Arc<CampaignEligibility>,
     rounds_begun: AtomicU32,
     tally: Mutex<Tally>,
     /// The round that is reported if the campaign has no findings.
@@ -192,12 +195,12 @@ impl<'a> CampaignRunner<'a> {
         has_skipped || (self.context().should_stop)()
     }
 
-    fn hunt_for(&self, round: u32) -> Hunt {
-        Hunt {
+    fn hunt_for(&self, round: u32) -> CampaignRound {
+        CampaignRound {
             is_first: round == FIRST_ROUND,
             guide: self.guide.clone(),
             log: Mutex::default(),
-            fitness: Arc::clone(&self.fitness),
+            eligibility: Arc::clone(&self.fitness),
         }
     }
 
@@ -206,7 +209,7 @@ impl<'a> CampaignRunner<'a> {
         let Ok(first_seed) = *self.fitness.wait() else {
             return;
         };
-        self.publish_summary(State::Running);
+        self.publish_summary(CampaignState::Running);
 
         // The thread of the first round becomes a worker, too.
         for _ in 1..self.harness.max_parallel_rounds {
@@ -236,7 +239,7 @@ impl<'a> CampaignRunner<'a> {
 
             if let Some((session, job)) = job {
                 session.run_job(job, self.context(), &|_progress| {});
-                self.publish_summary(State::Running);
+                self.publish_summary(CampaignState::Running);
             } else if !self.time_left().is_zero() {
                 self.run_round(first_seed);
             }
@@ -258,8 +261,8 @@ impl<'a> CampaignRunner<'a> {
     fn run_round(&self, first_seed: u64) {
         let round = self.rounds_begun.fetch_add(1, Ordering::Relaxed) + 1;
         let trial = Trial {
-            round_seed: Some(Drawing::Combined.of_round(first_seed, round)),
-            hunt: Some(self.hunt_for(round)),
+            round_seed: Some(SeedVersion::Combined.round_seed(first_seed, round)),
+            campaign_round: Some(self.hunt_for(round)),
             ..Trial::default()
         };
 
@@ -313,7 +316,7 @@ impl CampaignRunner<'_> {
         } else {
             self.keep_as_representative(run);
         }
-        self.publish_summary(State::Running);
+        self.publish_summary(CampaignState::Running);
     }
 
     /// Sends the notes of a round, except the warnings and problems that repeat an earlier one.
@@ -337,23 +340,23 @@ impl CampaignRunner<'_> {
             run.cause,
             Some(FailureCause::InNode(_) | FailureCause::Exit(_))
         );
-        let log = match &run.trial.hunt {
+        let log = match &run.trial.campaign_round {
             Some(hunt) if !has_crashed => mem::take(&mut *hunt.log.lock()),
             _ => Default::default(),
         };
-        let injections = run.trial.effective();
-        let sightings = Sightings::of(log, &injections);
+        let injections = run.trial.effective_injections();
+        let sightings = RoundEvents::from_log(log, &injections);
         if let Some(guide) = &self.guide {
             guide.lock().learn(&sightings, &injections);
         }
 
-        let effects = Effects {
+        let effects = RoundEffects {
             has_passed: run.verdict.is_ok(),
-            caveats: mem::take(&mut run.fault_warnings),
+            warnings: mem::take(&mut run.fault_warnings),
             had_overlap: run.trial.had_overlap(),
         };
         let is_first = round == FIRST_ROUND;
-        self.tally.lock().untested.add(effects, is_first);
+        self.tally.lock().untested.add_round(effects, is_first);
 
         let played = PlayedRound {
             faults: injections
@@ -361,7 +364,7 @@ impl CampaignRunner<'_> {
                 .map(|injection| injection.circumstances())
                 .collect(),
             events: sightings.counts(),
-            operations: run.trial.operations(),
+            operations: run.trial.count_operations(),
             has_failed,
         };
         self.tally.lock().count_round(played);
@@ -421,10 +424,10 @@ impl CampaignRunner<'_> {
     fn time_for_shrinking(&self) -> Option<Duration> {
         let wanted = match setting::read_text("PEER_SHRINK") {
             Some(_) => shrink_limit().ok().flatten()?,
-            None => SHRINK,
+            None => DEFAULT_SHRINK_TIME,
         };
 
-        let overtime = SHRINK.min(self.harness.time_limit / 2);
+        let overtime = DEFAULT_SHRINK_TIME.min(self.harness.time_limit / 2);
         let total_time = self.harness.time_limit.saturating_add(overtime);
         let available = total_time.saturating_sub(self.started_at.elapsed());
         Some(wanted.min(available))
@@ -433,7 +436,7 @@ impl CampaignRunner<'_> {
     /// Updates the summary, and sends it to the reporter. Returns the summary as one line of text.
     ///
     /// Also removes the findings whose shrinking is over from the queue.
-    fn publish_summary(&self, state: State) -> String {
+    fn publish_summary(&self, state: CampaignState) -> String {
         let mut tally = self.tally.lock();
         let summary = &mut tally.summary;
         summary.state = state;
@@ -441,14 +444,14 @@ impl CampaignRunner<'_> {
 
         self.shrink_queue.retain(|index, session| {
             let finding = &mut summary.findings[index];
-            finding.is_shrinking = state == State::Running && !session.is_over();
+            finding.is_shrinking = state == CampaignState::Running && !session.is_over();
             finding.shrunk = Some(session.result());
             finding.is_shrinking
         });
         summary.seed = self.first_seed();
 
         self.harness.publish_summary(summary.clone());
-        summary.line()
+        summary.status_line()
     }
 
     fn first_seed(&self) -> u64 {
@@ -457,7 +460,7 @@ impl CampaignRunner<'_> {
 
     /// Returns the warnings about what no round has tested so far.
     fn untested(&self) -> Vec<WarningMessage> {
-        self.tally.lock().untested.doubts().to_vec()
+        self.tally.lock().untested.unrefuted_warnings().to_vec()
     }
 }
 
@@ -516,9 +519,9 @@ impl CampaignRunner<'_> {
             .as_ref()
             .is_some_and(|round| round.verdict == TestVerdict::Interrupted);
         let state = if self.time_left().is_zero() && !is_interrupted {
-            State::Over
+            CampaignState::Over
         } else {
-            State::Stopped
+            CampaignState::Stopped
         };
 
         let has_findings = self.has_findings();
@@ -596,7 +599,7 @@ impl CampaignRunner<'_> {
         &self,
         round: RepresentativeRound,
         warnings: Vec<String>,
-        state: State,
+        state: CampaignState,
     ) -> TestVerdict {
         let mut outcome = round.outcome;
         if round.verdict.is_ok() {

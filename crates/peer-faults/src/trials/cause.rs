@@ -4,7 +4,7 @@
 //! of the last reads. So the test's own line counts only if nothing earlier is known.
 
 use peer_base::diag::location::Location;
-use peer_report::cause::first_cause::{Class, Finding};
+use peer_report::cause::first_cause::{CauseClass, Finding};
 use peer_report::problem::Problem;
 use peer_report::report::Attempt;
 use peer_report::verdict::TestVerdict;
@@ -43,8 +43,8 @@ impl FailureCause {
         let proven_cause = attempt
             .diagnosis()
             .cause
-            .filter(|cause| cause.class() == Class::Proof);
-        let proof = proven_cause.as_ref().and_then(|cause| cause.head());
+            .filter(|cause| cause.class() == CauseClass::Proof);
+        let proof = proven_cause.as_ref().and_then(|cause| cause.main_finding());
 
         let location_in_node = proof
             .and_then(first_location)
@@ -73,7 +73,7 @@ impl FailureCause {
                 verdict,
                 location: problem.and_then(Problem::location).cloned(),
                 is_timeout: problem
-                    .and_then(Problem::own_error)
+                    .and_then(Problem::library_error)
                     .is_some_and(|error| error.is_timeout),
             },
         }
@@ -107,7 +107,7 @@ fn node_location_in_problem(attempt: &Attempt) -> Option<Location> {
     let is_explained = attempt
         .evidence
         .as_ref()
-        .is_some_and(|evidence| evidence.symptom.is_explained);
+        .is_some_and(|evidence| evidence.symptom.states_own_cause);
     if !is_about_node && !is_explained {
         return None;
     }

@@ -3,8 +3,8 @@
 use peer_harness::context::rerun;
 use peer_harness::outcome::AttemptOutcome;
 use peer_harness::private::Test;
-use peer_report::facts::replay::{NEMESIS, Replay};
-use peer_report::render::phrases::counted;
+use peer_report::facts::replay::{NEMESIS_VARIABLE, Replay};
+use peer_report::render::phrases::count_with_noun;
 use peer_runtime::scope::{BundleAttachment, Scope};
 
 use crate::histories;
@@ -14,7 +14,7 @@ use crate::nemesis::{PLAYED_FILE, Plan, SCHEDULE_FILE, Schedule, Trial};
 /// test.
 pub(crate) fn add_evidence(outcome: &mut AttemptOutcome, scope: &Scope) {
     if !outcome.attempt.is_skip() {
-        add_trial(outcome, &Trial::of(scope));
+        add_trial(outcome, &Trial::of_scope(scope));
     }
 }
 
@@ -33,8 +33,8 @@ pub(super) fn add_trial(outcome: &mut AttemptOutcome, trial: &Trial) -> Option<&
     outcome.attempt.comments.push(describe_faults(trial, plan));
     attach_schedule(outcome, SCHEDULE_FILE, &plan.schedule);
 
-    let played = trial.played()?;
-    if played.is_adaptive() || plan.schedule.is_adaptive() || trial.hunt.is_some() {
+    let played = trial.played_schedule()?;
+    if played.is_adaptive() || plan.schedule.is_adaptive() || trial.campaign_round.is_some() {
         attach_schedule(outcome, PLAYED_FILE, &played);
         Some(PLAYED_FILE)
     } else {
@@ -57,7 +57,7 @@ fn mark_crash_as_explained(outcome: &mut AttemptOutcome, trial: &Trial) {
         && problem.message().contains(headline)
         && let Some(evidence) = &mut outcome.attempt.evidence
     {
-        evidence.symptom.is_explained = true;
+        evidence.symptom.states_own_cause = true;
     }
 }
 
@@ -92,7 +92,7 @@ fn describe_faults(trial: &Trial, plan: &Plan) -> String {
         None => String::new(),
     };
 
-    let planned = counted(planned, "fault");
+    let planned = count_with_noun(planned, "fault");
     format!("the nemesis injected {injected}{passes} of {planned}{seed}")
 }
 
@@ -127,7 +127,7 @@ pub(super) fn replay_command(
     let is_rerun = trial.round().is_some() || trial.candidate.is_some();
 
     Replay {
-        variable: NEMESIS,
+        variable: NEMESIS_VARIABLE,
         file,
         command,
         can_shrink,

@@ -57,7 +57,7 @@ pub(super) fn run_test(context: &AttemptContext<'_>, trial: Trial, mode: RunMode
 
     let on_start = |scope: &Scope| {
         scope.progress().set_printer(&printer);
-        trial.watch(scope);
+        trial.attach_to(scope);
         test_scope.replace(Some(scope.clone()));
         match mode {
             RunMode::Announced => (context.announce)(scope),
@@ -119,7 +119,7 @@ fn progress_printer(context: &AttemptContext<'_>, mode: RunMode) -> Arc<Progress
 
 fn judge_run(outcome: &AttemptOutcome, context: &AttemptContext<'_>, mode: RunMode) -> TestVerdict {
     let problem = outcome.attempt.problem.as_ref();
-    match TestVerdict::of_attempt(context.test.should_panic, problem) {
+    match TestVerdict::from_attempt(context.test.should_panic, problem) {
         // A test is skipped if its init hook fails. Only the hook of an announced attempt gets a
         // result of its own, so in a quiet run the hook's failure is that of the test.
         TestVerdict::Skipped(_) if mode != RunMode::Announced => outcome.attempt.verdict(),

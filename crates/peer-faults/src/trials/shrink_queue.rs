@@ -6,7 +6,7 @@ use std::sync::Arc;
 use peer_base::util::mutex::{Condvar, Mutex};
 
 use super::shrinking::ShrinkSession;
-use crate::nemesis::drawing::shrink::Job;
+use crate::nemesis::drawing::shrink::ShrinkJob;
 
 #[derive(Default)]
 pub(super) struct ShrinkQueue {
@@ -77,7 +77,7 @@ impl ShrinkQueue {
     }
 
     /// Returns a job, which the caller must run in the session that comes with it.
-    pub(super) fn take_job(&self) -> Option<(Arc<ShrinkSession>, Job)> {
+    pub(super) fn take_job(&self) -> Option<(Arc<ShrinkSession>, ShrinkJob)> {
         let mut state = self.state.lock();
 
         // Begin with another finding each time, so that the findings take turns.

@@ -8,14 +8,14 @@ use std::time::Duration;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
 use peer_harness::run::nemesis::AttemptContext;
-use peer_report::campaign::Shrunk;
+use peer_report::campaign::ShrunkSchedule;
 use peer_report::verdict::TestVerdict;
 use peer_runtime::verdicts::warning::Warning;
 
 use super::cause::FailureCause;
 use super::run::{FinishedRun, RunMode, discard_outcome, run_test};
 use crate::nemesis::Trial;
-use crate::nemesis::drawing::shrink::{Job, Outcome, Shrinker};
+use crate::nemesis::drawing::shrink::{JobOutcome, ShrinkJob, Shrinker};
 
 /// How many other causes get a bundle while a schedule is shrunk.
 const MAX_OTHER_CAUSES: usize = 5;
@@ -63,9 +63,9 @@ impl ShrinkSession {
         })
     }
 
-    fn peek_job(&self, state: &SessionState) -> Option<Job> {
+    fn peek_job(&self, state: &SessionState) -> Option<ShrinkJob> {
         let may_probe = !self.probe_deadline.remaining().is_zero();
-        let job = state.shrinker.next(may_probe)?;
+        let job = state.shrinker.next_job(may_probe)?;
         if self.deadline.remaining().is_zero() {
             return None;
         }
@@ -82,11 +82,11 @@ impl ShrinkSession {
     }
 
     /// Returns a job, which the caller must pass to [`run_job`](Self::run_job).
-    pub(super) fn take_job(&self) -> Option<Job> {
+    pub(super) fn take_job(&self) -> Option<ShrinkJob> {
         let mut state = self.state.lock();
         let job = self.peek_job(&state)?;
 
-        state.shrinker.begin(&job);
+        state.shrinker.begin_job(&job);
         state.running_jobs += 1;
         Some(job)
     }
@@ -97,7 +97,7 @@ impl ShrinkSession {
     /// fail without its faults.
     pub(super) fn run_job(
         &self,
-        job: Job,
+        job: ShrinkJob,
         context: &AttemptContext<'_>,
         on_progress: &dyn Fn(String),
     ) {
@@ -117,12 +117,14 @@ impl ShrinkSession {
         }
 
         let (outcome, description) = match &run.cause {
-            Some(cause) if *cause == self.cause => (Outcome::Failed(run.suspects()), "failed"),
-            Some(_) => (Outcome::FailedOtherwise, "failed in another way"),
-            None => (Outcome::Passed, "passed"),
+            Some(cause) if *cause == self.cause => (JobOutcome::Failed(run.suspects()), "failed"),
+            Some(_) => (JobOutcome::FailedOtherwise, "failed in another way"),
+            None => (JobOutcome::Passed, "passed"),
         };
         on_progress(format!("shrinking: {}: {description}", job.label()));
-        state.shrinker.end(job, outcome, self.deadline.remaining());
+        state
+            .shrinker
+            .end_job(job, outcome, self.deadline.remaining());
 
         let needs_bundle = match &run.cause {
             Some(cause) if *cause != self.cause => state.add_other_cause(cause),
@@ -159,7 +161,7 @@ impl ShrinkSession {
     }
 
     /// Returns the best schedule so far.
-    pub(super) fn result(&self) -> Shrunk {
+    pub(super) fn result(&self) -> ShrunkSchedule {
         self.state.lock().shrinker.result()
     }
 }

@@ -4,11 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use peer_report::campaign::{Campaign, CampaignFinding, Meeting};
-use peer_report::foreign::log_lines::pattern;
+use peer_report::campaign::{Campaign, CampaignFinding, FaultCoverage};
+use peer_report::foreign::log_lines::message_pattern;
 
 use super::cause::FailureCause;
-use crate::nemesis::Untested;
+use crate::nemesis::UntestedFaults;
 
 /// How many causes get a finding, and thus a bundle.
 const MAX_FINDINGS: usize = 20;
@@ -19,7 +19,7 @@ const MAX_WARNINGS: usize = 50;
 
 pub(super) struct Tally {
     pub(super) summary: Campaign,
-    pub(super) untested: Untested,
+    pub(super) untested: UntestedFaults,
     /// The cause of each finding, in the order of `summary.findings`.
     causes: Vec<FailureCause>,
 }
@@ -38,7 +38,7 @@ impl Tally {
     pub(super) fn new(summary: Campaign) -> Self {
         Self {
             summary,
-            untested: Untested::default(),
+            untested: UntestedFaults::default(),
             causes: Vec::new(),
         }
     }
@@ -46,7 +46,7 @@ impl Tally {
     pub(super) fn count_round(&mut self, round: PlayedRound) {
         self.summary.rounds += 1;
         if round.has_failed {
-            self.summary.failed += 1;
+            self.summary.failed_rounds += 1;
         }
         self.summary.faults += round.faults.len();
         self.summary.operations += round.operations;
@@ -66,7 +66,7 @@ impl Tally {
         }
     }
 
-    /// Counts the faults of one round. A [`Meeting`] counts each of its faults, but each round only
+    /// Counts the faults of one round. A [`FaultCoverage`] counts each of its faults, but each round only
     /// once.
     fn count_meetings(&mut self, faults: Vec<[String; 3]>, has_failed: bool) {
         let mut met_in_round = BTreeSet::new();
@@ -74,7 +74,7 @@ impl Tally {
             let Some(index) = self.find_or_add_meeting(fault, role, event) else {
                 continue;
             };
-            let meeting = &mut self.summary.meetings[index];
+            let meeting = &mut self.summary.fault_coverage[index];
             meeting.count += 1;
 
             let is_first_in_round = met_in_round.insert(index);
@@ -89,7 +89,7 @@ impl Tally {
 
     /// Returns the index of the meeting, or `None` if it is new and the list is full.
     fn find_or_add_meeting(&mut self, fault: String, role: String, event: String) -> Option<usize> {
-        let meetings = &mut self.summary.meetings;
+        let meetings = &mut self.summary.fault_coverage;
         let known = meetings.iter().position(|meeting| {
             meeting.fault == fault && meeting.role == role && meeting.event == event
         });
@@ -100,11 +100,11 @@ impl Tally {
             return None;
         }
 
-        meetings.push(Meeting {
+        meetings.push(FaultCoverage {
             fault,
             role,
             event,
-            ..Meeting::default()
+            ..FaultCoverage::default()
         });
         Some(meetings.len() - 1)
     }
@@ -123,7 +123,7 @@ impl Tally {
             return None;
         }
         if self.causes.len() == MAX_FINDINGS {
-            self.summary.unlisted += 1;
+            self.summary.unlisted_failures += 1;
             return None;
         }
 
@@ -142,10 +142,10 @@ impl Tally {
     /// whether this one was added to the list, which requires that it is new and within the limit.
     pub(super) fn count_warning(&mut self, text: &str) -> bool {
         let warnings = &mut self.summary.warnings;
-        let text_pattern = pattern(text);
+        let text_pattern = message_pattern(text);
         let known = warnings
             .iter_mut()
-            .find(|(known, _)| pattern(known) == text_pattern);
+            .find(|(known, _)| message_pattern(known) == text_pattern);
         if let Some((_, count)) = known {
             *count += 1;
             return false;
@@ -189,10 +189,10 @@ mod tests {
 
         let Campaign {
             rounds,
-            failed,
+            failed_rounds: failed,
             faults,
             operations,
-            meetings,
+            fault_coverage: meetings,
             ..
         } = tally.summary;
         assert_eq!([rounds, failed, faults, operations], [2, 1, 4, 7]);
@@ -231,8 +231,8 @@ mod tests {
 
         let Campaign {
             findings,
-            unlisted,
-            meetings,
+            unlisted_failures: unlisted,
+            fault_coverage: meetings,
             events,
             ..
         } = tally.summary;

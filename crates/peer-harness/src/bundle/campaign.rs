@@ -27,7 +27,7 @@ pub(crate) fn write_summary(
 ) -> Result<PathBuf, BundleWriteError> {
     write_files(campaign, directory)
         .map_err(|error| BundleWriteError::Campaign(directory.to_owned(), error))?;
-    Ok(directory.join(page::FILE))
+    Ok(directory.join(page::FILE_NAME))
 }
 
 fn write_files(campaign: &Campaign, directory: &Path) -> io::Result<()> {
@@ -35,13 +35,16 @@ fn write_files(campaign: &Campaign, directory: &Path) -> io::Result<()> {
         add_shrunk_schedule(finding)?;
     }
 
-    write_atomically(&directory.join(JSON_FILE), &campaign.json().line())?;
-    write_atomically(&directory.join(page::FILE), &page::of_campaign(campaign))
+    write_atomically(&directory.join(JSON_FILE), &campaign.to_json().to_line())?;
+    write_atomically(
+        &directory.join(page::FILE_NAME),
+        &page::render_campaign_page(campaign),
+    )
 }
 
 /// Adds the schedule of `finding` to its bundle, if the shrinking has finished.
 fn add_shrunk_schedule(finding: &CampaignFinding) -> io::Result<()> {
-    let Some(shrunk) = finding.settled() else {
+    let Some(shrunk) = finding.final_shrunk_schedule() else {
         return Ok(());
     };
     let Some(bundle_page) = &finding.bundle else {

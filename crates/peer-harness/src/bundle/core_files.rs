@@ -14,7 +14,7 @@ use std::time::SystemTime;
 use object::{NativeEndian, elf};
 use peer_base::diag::reason::Reason;
 use peer_base::util::{search_path, setting};
-use peer_report::facts::files::Core;
+use peer_report::facts::files::CoreFile;
 use peer_runtime::os;
 use peer_runtime::snapshot::file_search::FileSearchInfo;
 use peer_runtime::state::peer_state::PeerState;
@@ -35,7 +35,7 @@ const PRPSINFO_PID_OFFSET: usize = 24;
 
 /// Looks for the core file of `node`. Returns `None` unless the node was killed by a signal that
 /// dumps core. `seen` lists the core files that were already found in the test's directories.
-pub(crate) fn find(node: &FileSearchInfo, seen: &[PathBuf]) -> Option<Core> {
+pub(crate) fn find(node: &FileSearchInfo, seen: &[PathBuf]) -> Option<CoreFile> {
     let may_have_core =
         matches!(node.state, PeerState::Down(Reason::Killed(signal)) if os::dumps_core(signal));
     if !may_have_core {
@@ -63,7 +63,7 @@ pub(crate) fn find(node: &FileSearchInfo, seen: &[PathBuf]) -> Option<Core> {
             explain_missing_core(pattern, pid, is_enabled)
         }
     };
-    Some(Core {
+    Some(CoreFile {
         node: node.name.clone(),
         path,
         program,
@@ -84,7 +84,7 @@ fn files_modified_since(folder: &Path, since: SystemTime) -> impl Iterator<Item 
 /// Copies the core file and its executable to `cores/<number>` in the bundle, if `PEER_DUMP_CORES`
 /// is set.
 pub(crate) fn copy_if_enabled(
-    core: &Core,
+    core: &CoreFile,
     bundle: &Path,
     number: usize,
 ) -> Result<(), BundleWriteError> {

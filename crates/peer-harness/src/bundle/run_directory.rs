@@ -147,7 +147,7 @@ fn remove_old_runs(parent: &Path) -> io::Result<()> {
 
     // Keep a run whose index has changed recently: a long run may still be adding bundles.
     let last_changed = |(started, name): &(SystemTime, String)| {
-        fs::metadata(parent.join(name).join(page::FILE))
+        fs::metadata(parent.join(name).join(page::FILE_NAME))
             .and_then(|index| index.modified())
             .unwrap_or(*started)
     };

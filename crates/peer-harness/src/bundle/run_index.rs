@@ -13,7 +13,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use peer_base::util::timeouts::MIN_BUNDLE_RETENTION;
-use peer_report::page::{self, escaped};
+use peer_report::page::{self, escape_html};
 use peer_runtime::os::secure_dir;
 use peer_runtime::resources;
 use peer_runtime::util::locked_file::LockedFile;
@@ -59,13 +59,14 @@ pub(crate) fn append_entry(entry: &IndexEntry<'_>) -> io::Result<()> {
     let mut index = File::options()
         .append(true)
         .create(true)
-        .open(run.join(page::FILE))?;
+        .open(run.join(page::FILE_NAME))?;
     let mut text = String::new();
     let is_new_index = index.metadata()?.len() == 0;
     if is_new_index {
         let started =
             run_directory::parse_start_time(&run_directory::NAME).unwrap_or_else(SystemTime::now);
-        text = page::of_run(&humantime::format_rfc3339_seconds(started).to_string());
+        text =
+            page::render_run_index_start(&humantime::format_rfc3339_seconds(started).to_string());
         // If the journal could not be opened, continue without it. The index then lacks only the
         // tests that passed before the first failure.
         if let Ok(journal) = &journal {
@@ -128,11 +129,11 @@ fn render_row(entry: &IndexEntry<'_>, run: &Path) -> String {
         is_retry,
         ..
     } = entry;
-    let fact = escaped(entry.first_facts);
-    let cause = escaped(entry.cause_key);
-    let name = escaped(entry.name);
-    let executable = escaped(&run_directory::executable_name());
-    let headline = escaped(entry.headline);
+    let fact = escape_html(entry.first_facts);
+    let cause = escape_html(entry.cause_key);
+    let name = escape_html(entry.name);
+    let executable = escape_html(&run_directory::executable_name());
+    let headline = escape_html(entry.headline);
 
     let link = href_attribute(entry.page, run).unwrap_or_default();
     let campaign = match href_attribute(entry.campaign_page, run) {

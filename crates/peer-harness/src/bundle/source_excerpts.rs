@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use peer_base::diag::location::Location;
-use peer_report::facts::files::Excerpt;
+use peer_report::facts::files::SourceExcerpt;
 use peer_runtime::util::cargo;
 
 /// The maximum number of excerpts in a bundle.
@@ -20,7 +20,7 @@ const SOURCE_EXTENSIONS: [&str; 8] = ["rs", "c", "cc", "cpp", "h", "erl", "ex", 
 
 /// Reads the source code around the first [`MAX_EXCERPTS`] distinct locations that exist on this
 /// machine.
-pub(crate) fn read_excerpts(locations: &[Location]) -> Vec<Excerpt> {
+pub(crate) fn read_excerpts(locations: &[Location]) -> Vec<SourceExcerpt> {
     let mut seen = HashSet::new();
     let mut excerpts = Vec::new();
 
@@ -38,7 +38,7 @@ pub(crate) fn read_excerpts(locations: &[Location]) -> Vec<Excerpt> {
 
 /// Reads the source lines around `location`. Returns `None` if the file or the line does not exist
 /// on this machine, or if the file is not source code.
-fn read_excerpt(location: &Location) -> Option<Excerpt> {
+fn read_excerpt(location: &Location) -> Option<SourceExcerpt> {
     let source = read_source(Path::new(&location.file))?;
     let line = location.line as usize;
     let has_line = line > 0 && source.lines().nth(line - 1).is_some();
@@ -52,7 +52,7 @@ fn read_excerpt(location: &Location) -> Option<Excerpt> {
         .take(line + CONTEXT_LINES)
         .skip(first_line - 1)
         .collect();
-    Some(Excerpt {
+    Some(SourceExcerpt {
         location: location.clone(),
         first_line,
         text: lines.join("\n"),

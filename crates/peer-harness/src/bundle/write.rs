@@ -59,7 +59,7 @@ impl Bundle<'_> {
             }
             result
         })?;
-        Ok(directory.join(page::FILE))
+        Ok(directory.join(page::FILE_NAME))
     }
 
     /// Removes the bundle that contains `page`. Also removes the executable's directory and the run

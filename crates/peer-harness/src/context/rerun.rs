@@ -22,7 +22,7 @@ use std::env;
 use std::path::Path;
 
 use peer_base::util::{name, setting};
-use peer_report::facts::replay::NEMESIS;
+use peer_report::facts::replay::NEMESIS_VARIABLE;
 use peer_runtime::util::cargo::test_target::{self, ExecutableKind, TestTargetSelector};
 
 use super::runner;
@@ -94,7 +94,7 @@ pub(crate) fn command_with_variables(
     assign("PEER_SEED", seed);
     for name in REPEATED_VARIABLES {
         let value = match schedule {
-            Some(file) if name == NEMESIS => Some(file.display().to_string()),
+            Some(file) if name == NEMESIS_VARIABLE => Some(file.display().to_string()),
             _ => setting::read_text(name),
         };
         assign(name, value);

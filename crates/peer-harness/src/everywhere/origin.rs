@@ -286,7 +286,7 @@ impl RankTracker {
     /// Returns the earliest failure, which also lists the later ones and the ranks that still run.
     /// A skip counts only if nothing failed.
     fn take_first_failure(&mut self) -> Option<RankFailure> {
-        sort::by_key(&mut self.failed, |rank| rank.failure.order());
+        sort::by_key(&mut self.failed, |rank| rank.failure.sort_key());
         let mut failed = self.failed.drain(..);
         let FailedRank {
             failure: mut first,
@@ -295,7 +295,7 @@ impl RankTracker {
         // The scope keeps the panic, so that the report can fetch its backtrace from the node.
         self.scope.panics().set_rank_panic(panic);
 
-        first.then = failed
+        first.later_failures = failed
             .map(|later| format!("{}, {}", later.failure.subject(), later.failure.reason()))
             .collect();
         first.running = self.running.clone();

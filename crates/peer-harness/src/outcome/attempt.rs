@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 use peer_base::text::secrets;
 use peer_base::util::sort;
 use peer_report::cause::first_cause::FirstCause;
-use peer_report::cause::node_facts::Scene;
+use peer_report::cause::node_facts::FailureContext;
 use peer_report::facts::files::LogFile;
 use peer_report::facts::labels::Labels;
 use peer_report::facts::replay::Replay;
 use peer_report::problem::Problem;
-use peer_report::report::{Attempt, Nodes};
+use peer_report::report::{Attempt, AttemptPeers};
 use peer_runtime::faults::network_session::{NetworkDetail, NetworkReport};
 use peer_runtime::output::crashes;
 use peer_runtime::scope::{self, BundleAttachment, Scope};
@@ -98,7 +98,7 @@ impl AttemptOutcome {
     /// nodes' files and the dumps. Later calls do not copy the files or make the dumps again.
     pub(crate) fn collect_bundle_files(&mut self, scope: &Scope) {
         self.add_network_report(scope);
-        self.attempt.bundle.test = scope.activity_log().entries(scope.started_at());
+        self.attempt.bundle.test_activities = scope.activity_log().entries(scope.started_at());
         self.add_seed_and_replay(scope);
 
         #[cfg(feature = "harness")]
@@ -185,14 +185,14 @@ impl AttemptOutcome {
 
         let cause = self.attempt.diagnosis().cause;
         let nodes = self.peers.stacks.nodes();
-        if symptom.has_waited {
+        if symptom.has_timed_out {
             let comments = &mut self.attempt.comments;
             comments.extend(misdirected_messages::hints(scope));
 
             // Each node's `notes` say what could not be inspected when its stacks were captured.
             // The report needs them only after a time-out for which the diagnosis has no source
             // line. In all other cases, only the bundle contains them.
-            let main_finding = cause.as_ref().and_then(FirstCause::head);
+            let main_finding = cause.as_ref().and_then(FirstCause::main_finding);
             let lacks_source_line = main_finding.is_none_or(|finding| finding.sites().is_empty());
             if lacks_source_line {
                 let notes: BTreeSet<_> = nodes.iter().flat_map(|node| node.notes.clone()).collect();
@@ -258,7 +258,7 @@ impl AttemptOutcome {
         }
 
         let message = self.attempt.problem.as_ref().map_or("", Problem::message);
-        evidence.add_facts(Scene {
+        evidence.add_facts(FailureContext {
             nodes: &nodes,
             output: &self.attempt.output,
             exceptions: &crashes::exceptions_in_output(&self.attempt.output),
@@ -266,8 +266,8 @@ impl AttemptOutcome {
             bands: &peers.fault_bands,
             claims: &scope.shared_servers().output_claims,
             connections: &peers.readings.connections,
-            message,
-            until,
+            failure_message: message,
+            failed_at: until,
         });
         known_messages::mark(&mut evidence.facts.logs);
     }
@@ -309,7 +309,7 @@ impl AttemptOutcome {
     }
 
     /// Describes the peers of this process, followed by those of shared fixtures.
-    fn describe_nodes(&self) -> Nodes {
+    fn describe_nodes(&self) -> AttemptPeers {
         let mut nodes = self.peers.describe();
         // Until `finish`, the attempt has only the nodes that fixture processes have described.
         let fixture_nodes = &self.attempt.nodes;
@@ -333,7 +333,7 @@ impl AttemptOutcome {
         let earliest = self.failure_or_snapshot_time();
         let has_failure_time = self.failed_at.is_some() && self.peers.attempt_started_at.is_some();
         self.attempt.failed_at = if has_failure_time { earliest } else { None };
-        self.attempt.bundle.seen_at = earliest.unwrap_or(self.attempt.took);
+        self.attempt.bundle.snapshot_at = earliest.unwrap_or(self.attempt.took);
 
         // The snapshots are from the end of the body. The crash that fails the test may have been
         // found only at the stop.

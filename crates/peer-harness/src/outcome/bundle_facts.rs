@@ -25,7 +25,7 @@ pub(super) fn add(
     facts.started = Some(SystemTime::now() - age);
 
     facts.stacks = peers.stacks.nodes();
-    facts.awaits = peers.suspended_functions.clone();
+    facts.suspended_functions = peers.suspended_functions.clone();
     // A peer that was killed because its stop hung has stacks from that moment.
     for peer in peers.own_and_group_peers() {
         if let Some(hung) = peer.hung_stacks()
@@ -38,7 +38,7 @@ pub(super) fn add(
     // `facts.test` is the test's own part of the timeline.
     for connection in peers.stacks.connections() {
         facts
-            .test
+            .test_activities
             .extend(describe_connection(connection, started_at));
     }
 

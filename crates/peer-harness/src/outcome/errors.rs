@@ -1,7 +1,7 @@
 //! Turns errors and panics, which may refer to live peers, into plain data.
 
 use peer_node::diag::error::Error;
-use peer_report::problem::{ErrorProblem, OwnError, Problem};
+use peer_report::problem::{ErrorProblem, LibraryError, Problem};
 use peer_runtime::scope::Scope;
 
 use crate::declare::{BodyError, BodyErrorContent};
@@ -50,12 +50,12 @@ pub(crate) fn problem_from_boot_error(error: Error) -> Problem {
 fn describe_error(error: &BodyError) -> ErrorProblem {
     let mut problem = describe_without_backtrace(error);
     if let BodyErrorContent::PeerError(error) = &error.content
-        && let Some(details) = &mut problem.own
+        && let Some(details) = &mut problem.library_error
     {
         // The report shows the nodes' output elsewhere.
         let error = error.clone().without_output();
         problem.text = error.to_string();
-        details.text_for_hang = error.without_timeout_hint().to_string();
+        details.text_without_timeout_hint = error.without_timeout_hint().to_string();
     }
     problem
 }
@@ -69,19 +69,23 @@ fn describe_without_backtrace(error: &BodyError) -> ErrorProblem {
     };
     match &error.content {
         BodyErrorContent::Text(text) => problem.text = text.clone(),
-        BodyErrorContent::PeerError(error) => problem.own = Some(Box::new(classify(error))),
+        BodyErrorContent::PeerError(error) => {
+            problem.library_error = Some(Box::new(classify(error)))
+        }
     }
     problem
 }
 
 /// Returns the facts about an error of this library. [`describe_error`] fills in the text.
-fn classify(error: &Error) -> OwnError {
-    OwnError {
-        text_for_hang: String::new(),
+fn classify(error: &Error) -> LibraryError {
+    LibraryError {
+        text_without_timeout_hint: String::new(),
         node: error.node().map(str::to_owned),
         is_timeout: error.is_timeout(),
         is_barrier: error.is_barrier(),
-        is_of_node: error.is_panic() || error.is_boot_failed() || error.down_reason().is_some(),
+        is_node_failure: error.is_panic()
+            || error.is_boot_failed()
+            || error.down_reason().is_some(),
         is_down: error.down_reason().is_some(),
         is_infrastructure: error.is_infrastructure(),
     }
@@ -154,7 +158,13 @@ mod tests {
                 "the call",
                 "",
             )));
-            assert!(raised.preliminary_problem().own_error().unwrap().is_of_node);
+            assert!(
+                raised
+                    .preliminary_problem()
+                    .library_error()
+                    .unwrap()
+                    .is_node_failure
+            );
             assert!(asked.try_recv().is_err());
             assert!(raised.into_problem().message().contains("kv::elect"));
         }

@@ -12,7 +12,7 @@ use peer_base::diag::node_id::NodeId;
 use peer_base::diag::reason::Reason;
 use peer_base::util::sort;
 use peer_report::cause::evidence::{
-    Call, Evidence, Exit, LostError, MissedBarrier, Panic, Relation, Role, Symptom,
+    Call, Evidence, Exit, LostError, MissedBarrier, Panic, PanicRole, PeerRelation, Symptom,
 };
 use peer_report::cause::node_facts::NodeFacts;
 use peer_report::facts::line::Line;
@@ -66,7 +66,7 @@ impl EvidenceCollector<'_> {
             calls,
             barrier,
             facts: NodeFacts::default(),
-            place: self.peers.test_location.clone(),
+            test_place: self.peers.test_location.clone(),
         }
     }
 
@@ -80,7 +80,7 @@ impl EvidenceCollector<'_> {
             _ => self.nodes_named_by_failure(failure_text),
         };
 
-        let library_error = self.problem.own_error();
+        let library_error = self.problem.library_error();
         let node_returned_error = self
             .peers
             .own_and_group_peers()
@@ -89,17 +89,17 @@ impl EvidenceCollector<'_> {
         let failed_starts = self.failed_starts_in(failure_text);
         let is_about_down_node = library_error.is_some_and(|error| error.is_down);
         Symptom {
-            has_waited: self.problem.is_timeout() || barrier.is_some(),
+            has_timed_out: self.problem.is_timeout() || barrier.is_some(),
             is_polling: polling_timed_out_at
                 .is_some_and(|timed_out_at| self.failed_at < timed_out_at + POLLING_FAILURE_WINDOW),
             is_barrier: barrier.is_some() || library_error.is_some_and(|error| error.is_barrier),
-            is_returned: node_returned_error,
+            has_returned_error: node_returned_error,
             is_lost_connection: client_errors::is_lost_connection(failure_text),
-            is_explained: !failed_starts.is_empty() || self.reports_node_failure(barrier),
+            states_own_cause: !failed_starts.is_empty() || self.reports_node_failure(barrier),
             failed_starts,
             down_node: nodes.first().filter(|_| is_about_down_node).cloned(),
             is_invalid_history: false,
-            nodes,
+            named_nodes: nodes,
         }
     }
 
@@ -135,8 +135,8 @@ impl EvidenceCollector<'_> {
     fn reports_node_failure(&self, barrier: Option<&MissedBarrier>) -> bool {
         // A node's failure explains nothing if it only passes on a time-out, such as that of
         // `barrier`. The cause is then whatever the node was waiting for.
-        let library_error = self.problem.own_error();
-        if barrier.is_none() && library_error.is_some_and(|error| error.is_of_node) {
+        let library_error = self.problem.library_error();
+        if barrier.is_none() && library_error.is_some_and(|error| error.is_node_failure) {
             return true;
         }
 
@@ -168,7 +168,9 @@ impl EvidenceCollector<'_> {
         }
 
         // `before` is the time from the exit to the failure.
-        sort::by_key(&mut exits, |exit| std::cmp::Reverse(exit.before));
+        sort::by_key(&mut exits, |exit| {
+            std::cmp::Reverse(exit.time_before_failure)
+        });
         exits
     }
 
@@ -193,9 +195,9 @@ impl EvidenceCollector<'_> {
             .any(|exit| exit.is_crash() && !exit.is_ignored());
         let relation = |exit: &UnexpectedExit| {
             if has_crash && exit.is_ignored() {
-                Relation::Expected
+                PeerRelation::Expected
             } else {
-                Relation::Linked
+                PeerRelation::Linked
             }
         };
 
@@ -207,9 +209,9 @@ impl EvidenceCollector<'_> {
 
     /// Decides how much the exit of an unlinked peer says about the failure. The test might not be
     /// using that peer (`Unlinked`), unless it has no other (`Only`).
-    fn relation_of_unlinked(&self, unlinked: &UnlinkedExit) -> Relation {
+    fn relation_of_unlinked(&self, unlinked: &UnlinkedExit) -> PeerRelation {
         if !unlinked.may_explain(self.failed_at) {
-            return Relation::Expected;
+            return PeerRelation::Expected;
         }
 
         let has_other_peers = self
@@ -217,9 +219,9 @@ impl EvidenceCollector<'_> {
             .own_and_group_peers()
             .any(|peer| peer.name() != unlinked.exit.node);
         if has_other_peers {
-            Relation::Unlinked
+            PeerRelation::Unlinked
         } else {
-            Relation::Only
+            PeerRelation::Only
         }
     }
 
@@ -229,7 +231,7 @@ impl EvidenceCollector<'_> {
         self.problem.is_seen_late() && self.scope.incidents().is_in_teardown(node, at)
     }
 
-    fn describe_exit(&self, exit: &UnexpectedExit, relation: Relation) -> Exit {
+    fn describe_exit(&self, exit: &UnexpectedExit, relation: PeerRelation) -> Exit {
         let abort = rustix::process::Signal::ABORT.as_raw();
         // A panic ends a process with an exit status or with SIGABRT, but with no other signal.
         let may_follow_panic = match exit.ending.exit {
@@ -239,10 +241,10 @@ impl EvidenceCollector<'_> {
 
         Exit {
             node: self.peers.node_id(&exit.node),
-            what: exit.describe(),
+            description: exit.describe(),
             status: exit.ending.exit.to_string(),
             location: exit.location().cloned(),
-            before: self.failed_at.saturating_duration_since(exit.at),
+            time_before_failure: self.failed_at.saturating_duration_since(exit.at),
             is_crash: exit.is_crash(),
             may_follow_panic,
             relation,
@@ -283,15 +285,15 @@ impl EvidenceCollector<'_> {
             let next_of_node = panics[index + 1..]
                 .iter()
                 .find(|next| next.node == panic.node);
-            let is_node_involved = has_exited || symptom.nodes.contains(&node);
+            let is_node_involved = has_exited || symptom.named_nodes.contains(&node);
             let role = if next_of_node.is_some_and(is_cleanup_notice) {
-                Role::InCleanup
+                PanicRole::InCleanup
             } else if self.has_test_outlasted_crash(panic, is_node_involved) {
-                Role::Past
-            } else if client_errors::is_consequence(&panic.message) {
-                Role::Consequence
+                PanicRole::Past
+            } else if client_errors::is_consequence_of_panic(&panic.message) {
+                PanicRole::Consequence
             } else {
-                Role::Original
+                PanicRole::Original
             };
             described.extend(self.describe_panic(panic, node, role));
         }
@@ -319,7 +321,7 @@ impl EvidenceCollector<'_> {
     }
 
     /// Returns `None` if the location of the panic cannot be parsed.
-    fn describe_panic(&self, panic: &NodePanic, node: NodeId, role: Role) -> Option<Panic> {
+    fn describe_panic(&self, panic: &NodePanic, node: NodeId, role: PanicRole) -> Option<Panic> {
         let raised_at = Location::parse(&panic.location)?;
         let panics = &self.peers.panics;
         let caller = panics.find_user_caller(panic, self.output, &self.peers.stacks);
@@ -335,10 +337,10 @@ impl EvidenceCollector<'_> {
             raised_at,
             lacks_backtrace: caller.lacks_backtrace,
             message: panic.message.clone(),
-            before: self.failed_at.saturating_duration_since(panic.at),
+            time_before_failure: self.failed_at.saturating_duration_since(panic.at),
             status: None,
             role,
-            replies: panics.replies_after(panic.at),
+            later_replies: panics.replies_after(panic.at),
         })
     }
 
@@ -380,16 +382,18 @@ impl EvidenceCollector<'_> {
             errors.push(LostError {
                 node: lost.node.as_ref().map(|node| self.peers.node_id(node)),
                 text: lost.text.clone(),
-                before: self.failed_at - lost.at,
-                is_certain: lost.receipt() == ErrorReceipt::Lost,
+                time_before_failure: self.failed_at - lost.at,
+                is_certainly_lost: lost.receipt() == ErrorReceipt::Lost,
                 is_panic,
                 is_shared: !of_test.iter().any(|error| Arc::ptr_eq(error, &lost)),
-                replies: self.peers.panics.replies_after(lost.at),
+                later_replies: self.peers.panics.replies_after(lost.at),
                 is_expected: policy.allows(warning) || lost.kind == LostErrorKind::NodeDown,
             });
         }
 
-        sort::by_key(&mut errors, |lost| std::cmp::Reverse(lost.before));
+        sort::by_key(&mut errors, |lost| {
+            std::cmp::Reverse(lost.time_before_failure)
+        });
         errors
     }
 
@@ -411,7 +415,7 @@ impl EvidenceCollector<'_> {
                 is_awaited: in_flight
                     .iter()
                     .any(|call| call.node == node && call.function == function),
-                is_named: mentions(failure_text, &function),
+                is_named_by_failure: mentions(failure_text, &function),
                 node: self.peers.node_id(&node),
                 function,
                 place,

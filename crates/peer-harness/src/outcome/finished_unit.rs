@@ -7,7 +7,7 @@ use std::path::Path;
 use peer_base::diag::location::Location;
 use peer_node::protocol::registry::SourceLocation;
 use peer_report::problem::Problem;
-use peer_report::report::{Attempt, Declaration, Report, Unit};
+use peer_report::report::{Attempt, Report, ReportUnit, TestDeclaration};
 use peer_report::verdict::TestVerdict;
 
 use super::attempt::{AttemptOutcome, BundleContents, BundleFactsNeed};
@@ -84,9 +84,9 @@ impl FinishedUnit {
         }
 
         let unit = match subject {
-            ReportSubject::Test(test) => Unit::Test(describe_declaration(test, &verdict)),
-            ReportSubject::Hook => Unit::Hook,
-            ReportSubject::PlainTest => Unit::PlainTest,
+            ReportSubject::Test(test) => ReportUnit::Test(describe_declaration(test, &verdict)),
+            ReportSubject::Hook => ReportUnit::Hook,
+            ReportSubject::PlainTest => ReportUnit::PlainTest,
         };
 
         // The report shows where each hook that has failed is declared.
@@ -139,14 +139,14 @@ impl FinishedUnit {
     }
 }
 
-fn describe_declaration(test: &'static Test, verdict: &TestVerdict) -> Declaration {
-    Declaration {
+fn describe_declaration(test: &'static Test, verdict: &TestVerdict) -> TestDeclaration {
+    TestDeclaration {
         location: to_report_location(&test.place),
         should_panic: test.should_panic,
         retries: test.retries,
         is_ignored: test.ignore.is_some(),
         // In a process of its own, a test runs without the earlier tests of its sequence.
-        left_out: if !verdict.is_ok() && runner::is_process_per_test() {
+        missing_predecessors: if !verdict.is_ok() && runner::is_process_per_test() {
             position_in_sequence(test)
         } else {
             0
@@ -178,7 +178,7 @@ fn failed_hooks(attempt: &Attempt) -> impl Iterator<Item = &str> {
     };
     first_failed
         .into_iter()
-        .chain(attempt.later.iter().map(|(hook, _)| hook))
+        .chain(attempt.cleanup_failures.iter().map(|(hook, _)| hook))
         .map(String::as_str)
 }
 

@@ -11,7 +11,7 @@ use peer_base::diag::hang::HangEvidence;
 use peer_base::util::sort;
 use peer_report::cause::evidence::{Evidence, Exit, LostError, Panic};
 use peer_report::cause::node_facts::LogFacts;
-use peer_report::facts::description::Description;
+use peer_report::facts::description::PeerDescription;
 use peer_report::facts::files::LogFile;
 use peer_report::facts::line::Line;
 use peer_report::problem::Problem;
@@ -37,7 +37,7 @@ pub(crate) struct FixtureEvidence {
     /// The messages that the report of a failed hook lists. A test finds its own in `output`.
     logs: LogFacts,
     log_files: Vec<LogFile>,
-    nodes: Vec<Description>,
+    nodes: Vec<PeerDescription>,
     output: Vec<Line>,
     comments: Vec<String>,
     directory: Option<PathBuf>,
@@ -50,7 +50,7 @@ impl From<Attempt> for FixtureEvidence {
         Self {
             problem: attempt.problem,
             invalid_histories: attempt.invalid_histories,
-            has_waited: evidence.symptom.has_waited,
+            has_waited: evidence.symptom.has_timed_out,
             exits: evidence.exits,
             panics: evidence.panics,
             lost_errors: evidence.lost_errors,
@@ -89,8 +89,9 @@ impl FixtureEvidence {
         // `before` is the time from an event to the failure.
         let has_exited = |panic: &Panic| self.exits.iter().any(|exit| exit.node == panic.node);
         self.panics
-            .retain(|panic| panic.before <= test_age || has_exited(panic));
-        self.lost_errors.retain(|lost| lost.before <= test_age);
+            .retain(|panic| panic.time_before_failure <= test_age || has_exited(panic));
+        self.lost_errors
+            .retain(|lost| lost.time_before_failure <= test_age);
 
         // On the output's time scale, the test began at `fixture_age - test_age`. That is negative
         // if the test is older than the fixture, so `test_age` is added to the lines instead.
@@ -102,7 +103,7 @@ impl FixtureEvidence {
         let was_already_down = |line: &Line| {
             self.exits
                 .iter()
-                .any(|exit| *exit.node.name == line.node && exit.before > test_age)
+                .any(|exit| *exit.node.name == line.node && exit.time_before_failure > test_age)
         };
         let last_words: Vec<_> = before_test
             .into_iter()
@@ -161,7 +162,7 @@ impl FixtureEvidence {
                 hang: self.hang,
                 ..Evidence::default()
             };
-            evidence.symptom.has_waited = self.has_waited;
+            evidence.symptom.has_timed_out = self.has_waited;
             evidence.facts.logs = self.logs;
             evidence.facts.log_files = self.log_files;
             attempt.evidence = Some(evidence);
@@ -190,9 +191,15 @@ impl FixtureEvidence {
             evidence.hang.extend(self.hang);
 
             // `before` is the time until the failure, so the oldest events come first.
-            sort::by_key(&mut evidence.exits, |exit| Reverse(exit.before));
-            sort::by_key(&mut evidence.panics, |panic| Reverse(panic.before));
-            sort::by_key(&mut evidence.lost_errors, |lost| Reverse(lost.before));
+            sort::by_key(&mut evidence.exits, |exit| {
+                Reverse(exit.time_before_failure)
+            });
+            sort::by_key(&mut evidence.panics, |panic| {
+                Reverse(panic.time_before_failure)
+            });
+            sort::by_key(&mut evidence.lost_errors, |lost| {
+                Reverse(lost.time_before_failure)
+            });
         }
 
         attempt.nodes.shared.extend(self.nodes);

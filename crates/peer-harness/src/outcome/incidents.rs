@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::atomic::Ordering;
 
 use peer_base::util::sort;
-use peer_report::problem::{Crash, Problem};
+use peer_report::problem::{Problem, UnnoticedCrash};
 use peer_runtime::output::crashes::PrintedCrashKind;
 use peer_runtime::verdicts::incident::{Incident, JudgedIncident, PrecedingDrop};
 use peer_runtime::verdicts::verdict::VerdictContext;
@@ -108,18 +108,18 @@ fn take_problem(incidents: &mut Vec<JudgedIncident>) -> Option<Problem> {
     ))
 }
 
-fn describe_crash(judged: &JudgedIncident) -> Crash {
+fn describe_crash(judged: &JudgedIncident) -> UnnoticedCrash {
     let exit = if let Incident::Exit(exit) = &judged.incident {
         Some(exit)
     } else {
         None
     };
-    Crash {
+    UnnoticedCrash {
         text: exit.map_or_else(|| judged.to_string(), ToString::to_string),
         location: judged.location(),
         was_stopping: exit.is_some_and(|exit| exit.was_stopping()),
         has_hung: exit.is_some_and(|exit| exit.has_hung()),
-        dropped: judged.preceding_drop.as_ref().map(ToString::to_string),
+        drop_note: judged.preceding_drop.as_ref().map(ToString::to_string),
     }
 }
 

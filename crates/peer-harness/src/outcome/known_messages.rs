@@ -9,8 +9,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
 
 use peer_base::util::io_thread;
-use peer_report::cause::node_facts::{LogFacts, has_mark};
-use peer_report::foreign::log_shapes::{self, Shape};
+use peer_report::cause::node_facts::{LogFacts, contains_mark};
+use peer_report::foreign::log_shapes::{self, MessageShape};
 use peer_runtime::output::crashes;
 use peer_runtime::scope::Scope;
 
@@ -78,18 +78,18 @@ impl OutputTails {
 
 /// The shapes of the messages of a test, which are recorded if it turns out to have passed.
 #[derive(Default)]
-pub(crate) struct LoggedShapes(BTreeSet<Shape>);
+pub(crate) struct LoggedShapes(BTreeSet<MessageShape>);
 
 impl LoggedShapes {
     pub(crate) const NONE: Self = Self(BTreeSet::new());
 
     fn of_tails(tails: &[String]) -> Self {
-        let mut shapes = log_shapes::in_newest_lines(newest_lines_in_turns(tails));
+        let mut shapes = log_shapes::find_in_newest_lines(newest_lines_in_turns(tails));
         for tail in tails {
             let exceptions =
                 crashes::exceptions_in_text(last_lines(tail, EXCEPTION_LINES / tails.len()));
             let newest = exceptions.iter().rev().take(MAX_EXCEPTIONS);
-            shapes.extend(newest.map(|line| Shape::of_exception(line)));
+            shapes.extend(newest.map(|line| MessageShape::from_exception(line)));
         }
         Self(shapes)
     }
@@ -133,7 +133,7 @@ fn last_lines(tail: &str, count: usize) -> &str {
 /// Returns the lines of `tail` that contain one of the `claims` of a test.
 fn claimed_lines(tail: &str, claims: &[String]) -> String {
     let lines = tail.split_inclusive('\n');
-    let is_claimed = |line: &&str| claims.iter().any(|claim| has_mark(line, claim));
+    let is_claimed = |line: &&str| claims.iter().any(|claim| contains_mark(line, claim));
     lines.filter(is_claimed).collect()
 }
 

@@ -243,12 +243,12 @@ impl NodePanics {
             .iter()
             .filter(|line| line.node == *node)
             .map(|line| line.text.as_str());
-        let backtrace = printed_panic::lines_behind(lines, location);
+        let backtrace = printed_panic::lines_after_panic(lines, location);
 
         // The backtrace that the node has sent on request takes precedence over a printed one.
         let caller = match self.callers.get(&panic.site()) {
             Some(caller) => Some(caller.clone()),
-            None => user_location(&backtrace, stacks.root(node).unwrap_or_default()),
+            None => user_location(&backtrace, stacks.build_directory(node).unwrap_or_default()),
         };
         let has_backtrace = printed_panic::has_backtrace(&backtrace)
             || backtrace.contains(panic::BACKTRACE_HEADING);

@@ -1,9 +1,9 @@
 //! Collects the status of each peer that a failed test may have used.
 
 use peer_base::diag::node_id::NodeId;
-use peer_report::cause::evidence::{Evidence, Relation};
-use peer_report::facts::standing::{Mishap, Standing};
-use peer_report::report::Nodes;
+use peer_report::cause::evidence::{Evidence, PeerRelation};
+use peer_report::facts::standing::{NodeFailure, NodeStatus};
+use peer_report::report::AttemptPeers;
 use peer_runtime::scope::Scope;
 
 use super::peer_snapshots::PeerSnapshots;
@@ -14,9 +14,9 @@ use crate::context::{concurrent, runner};
 pub(super) fn collect(
     scope: &Scope,
     peers: &PeerSnapshots,
-    fixture_nodes: &Nodes,
+    fixture_nodes: &AttemptPeers,
     evidence: &Evidence,
-) -> Vec<Standing> {
+) -> Vec<NodeStatus> {
     let since = scope.started_at();
     let servers = scope.shared_servers().processes;
     // A peer that the test does not own counts as shared only if another test ran at the same time.
@@ -27,7 +27,7 @@ pub(super) fn collect(
         statuses.push(peer.node_status(since));
     }
     for peer in &peers.of_groups {
-        statuses.push(Standing {
+        statuses.push(NodeStatus {
             is_shared,
             ..peer.node_status(since)
         });
@@ -36,10 +36,10 @@ pub(super) fn collect(
     // Perhaps the test does not use the peers of other tests, so their absence and their stops say
     // nothing about its failure.
     for peer in &peers.shared {
-        statuses.push(Standing {
+        statuses.push(NodeStatus {
             is_shared,
             absence: None,
-            stops: Vec::new(),
+            stop_times: Vec::new(),
             ..peer.node_status(since)
         });
     }
@@ -49,12 +49,12 @@ pub(super) fn collect(
         let ready_at = servers
             .get(&*node.id.name)
             .map(|server| server.received_at.saturating_duration_since(since));
-        statuses.push(Standing {
+        statuses.push(NodeStatus {
             // Nextest runs the other tests in other processes.
             is_shared: is_shared || runner::is_nextest(),
             ready_at: ready_at.unwrap_or_default(),
-            mishap: (!node.has_started).then_some(Mishap::FailedStart),
-            ..Standing::of(node.id.clone())
+            failure: (!node.has_started).then_some(NodeFailure::FailedStart),
+            ..NodeStatus::new(node.id.clone())
         });
     }
 
@@ -63,7 +63,7 @@ pub(super) fn collect(
         let name = &*status.id.name;
         status.limits = readings.limits.get(name).cloned();
         status.processes = readings.processes.get(name).cloned().unwrap_or_default();
-        status.mishap = status.mishap.or_else(|| find_mishap(name, evidence));
+        status.failure = status.failure.or_else(|| find_mishap(name, evidence));
     }
     statuses
 }
@@ -75,11 +75,11 @@ pub(super) fn has_company(scope: &Scope) -> bool {
     concurrent::has_overlapped_other_test(scope.test_started_at(), may_have_plain_tests)
 }
 
-fn find_mishap(name: &str, evidence: &Evidence) -> Option<Mishap> {
+fn find_mishap(name: &str, evidence: &Evidence) -> Option<NodeFailure> {
     let is_node = |node: &NodeId| *node.name == *name;
     let symptom = &evidence.symptom;
     if symptom.failed_starts.iter().any(is_node) {
-        return Some(Mishap::FailedStart);
+        return Some(NodeFailure::FailedStart);
     }
 
     // `exits` lacks an exit that the test has received as the error with which it fails.
@@ -87,6 +87,6 @@ fn find_mishap(name: &str, evidence: &Evidence) -> Option<Mishap> {
     let has_exited = evidence
         .exits
         .iter()
-        .any(|exit| exit.relation != Relation::Expected && is_node(&exit.node));
-    (is_in_failure || has_exited).then_some(Mishap::Exit)
+        .any(|exit| exit.relation != PeerRelation::Expected && is_node(&exit.node));
+    (is_in_failure || has_exited).then_some(NodeFailure::Exit)
 }

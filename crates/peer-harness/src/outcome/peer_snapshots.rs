@@ -16,12 +16,12 @@ use peer_base::util::timeouts::{Deadline, NODE_QUERY_TIMEOUT};
 use peer_inspect::{InspectionBudget, RemoteFunctionPaths, Stacks, UnfinishedCall, Watch};
 use peer_node::protocol::registry;
 use peer_report::cause::evidence::MissedBarrier;
-use peer_report::facts::description::Description;
+use peer_report::facts::description::PeerDescription;
 use peer_report::facts::place::{Place, RunningFunction};
 use peer_report::facts::timeline::BandSpan;
 use peer_report::foreign::client_errors::mentions_timeout;
 use peer_report::problem::Problem;
-use peer_report::report::Nodes;
+use peer_report::report::AttemptPeers;
 use peer_runtime::scope::{self, GuardDropContext, PreDropView, Scope};
 use peer_runtime::snapshot::PeerSnapshot;
 
@@ -115,7 +115,7 @@ impl InspectedFailure {
         let is_interrupted = matches!(problem, Problem::Interrupted);
         // A time-out that is not this library's comes from the test's own code or its client.
         let may_follow_old_request =
-            problem.is_timeout() && !problem.is_abandoned() && problem.own_error().is_none();
+            problem.is_timeout() && !problem.is_abandoned() && problem.library_error().is_none();
         Self {
             failed_at: problem.at(),
             await_query: if needs_awaits {
@@ -327,7 +327,7 @@ impl PeerSnapshots {
                 .find(|peer| peer.name() == name)?;
             peer.query_stacks(deadline)
         };
-        Stacks::of(processes.collect(), query_node)
+        Stacks::sample(processes.collect(), query_node)
     }
 
     /// Asks the nodes at which `await` each of their async remote functions is waiting.
@@ -343,7 +343,7 @@ impl PeerSnapshots {
                 functions.push(RunningFunction {
                     node: peer.name().to_owned(),
                     function: function.name,
-                    place: Place::of_reply(function.location),
+                    place: Place::from_reply(function.location),
                 });
             }
         }
@@ -399,7 +399,7 @@ impl PeerSnapshots {
         let of_thread = |(node, function, trace)| RunningFunction {
             node,
             function,
-            place: Place::of(&trace),
+            place: Place::from_trace(&trace),
         };
         threads
             .into_iter()
@@ -409,7 +409,7 @@ impl PeerSnapshots {
     }
 
     /// Describes the peers as plain data.
-    pub(super) fn describe(&self) -> Nodes {
+    pub(super) fn describe(&self) -> AttemptPeers {
         let running = self.running_functions();
         let describe_all = |peers: &[PeerSnapshot]| {
             peers
@@ -417,7 +417,7 @@ impl PeerSnapshots {
                 .map(|peer| describe_peer(peer, &running))
                 .collect()
         };
-        Nodes {
+        AttemptPeers {
             own: describe_all(&self.own),
             of_groups: describe_all(&self.of_groups),
             shared: describe_all(&self.shared),
@@ -449,7 +449,7 @@ fn inspectable_pid(peer: &PeerSnapshot) -> Option<u32> {
 
 /// Describes a peer. Adds the current source location to each call in flight, and lists the
 /// functions that were started by a cast.
-fn describe_peer(peer: &PeerSnapshot, running: &[RunningFunction]) -> Description {
+fn describe_peer(peer: &PeerSnapshot, running: &[RunningFunction]) -> PeerDescription {
     // A function may run several times at once, so each running one matches only one call.
     let mut unmatched: Vec<_> = running
         .iter()

@@ -6,7 +6,7 @@ use std::time::Duration;
 use peer_base::util::timeouts::Deadline;
 use peer_base::util::{io_thread, threads};
 use peer_report::cause::evidence::Panic;
-use peer_report::cause::first_cause::{Counted, Finding};
+use peer_report::cause::first_cause::{Finding, MergedFinding};
 use peer_report::problem::Problem;
 use peer_runtime::scope::Scope;
 use peer_runtime::verdicts::warning::Warning;
@@ -80,7 +80,7 @@ fn report_if_defective(scope: &Scope, age: Duration) -> bool {
 
     // A panic is no defect if the test allows panics, and the node has survived it and so has no
     // exit status.
-    let is_allowed_panic = |proof: &Counted| {
+    let is_allowed_panic = |proof: &MergedFinding| {
         matches!(proof.finding, Finding::Panic(Panic { status: None, .. }))
             && scope.incidents().policy().allows(Warning::Panic)
     };

@@ -8,11 +8,11 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-use peer_report::bundle_texts::{self, Run};
+use peer_report::bundle_texts::{self, RunFacts};
 use peer_report::campaign::{REGRESSION_FILE, SHRUNK_FILE};
-use peer_report::facts::files::Core;
+use peer_report::facts::files::CoreFile;
 use peer_report::problem::Problem;
-use peer_report::render::result::Rendered;
+use peer_report::render::result::RenderedReport;
 use peer_report::report::Report;
 use peer_report::verdict::TestVerdict;
 use peer_runtime::scope::OutputCollection;
@@ -87,12 +87,12 @@ pub(super) fn write_shrinking_failure(mut finished: FinishedUnit) -> RunNote {
         Ok(())
     };
 
-    let result = Rendered::of(&finished.report);
+    let result = RenderedReport::full(&finished.report);
     let mut text = format!("the other failure: {}", result.headline);
     if let Err(error) = written {
         text.push_str(&format!("; {error}"));
     }
-    if let Some(page) = &result.last.bundle.page {
+    if let Some(page) = &result.last_attempt.bundle.page {
         text.push_str(&format!("; its bundle: {}", page.display()));
     }
     RunNote::Progress(text)
@@ -153,13 +153,15 @@ fn write_and_index(finished: &mut FinishedUnit, kind: AttemptKind) -> Vec<String
             problems.push(error.to_string());
         }
     }
-    problems.extend(index_entry::add_to_index(&Rendered::of(&finished.report)));
+    problems.extend(index_entry::add_to_index(&RenderedReport::full(
+        &finished.report,
+    )));
     problems
 }
 
 /// Whether a result is that of a failed hook, or of a test that was not ignored.
 fn belongs_in_index(report: &Report) -> bool {
-    let Some(test) = report.test() else {
+    let Some(test) = report.declaration() else {
         return report.verdict.fails();
     };
 
@@ -190,7 +192,7 @@ pub(super) fn write(
     let bundle_facts = &mut last.bundle;
     // The comments and the replay command are part of the bundle's texts, so add them first. The
     // `command` of a core file opens it in a debugger.
-    for Core { node, command, .. } in &bundle_facts.cores {
+    for CoreFile { node, command, .. } in &bundle_facts.cores {
         if let Ok(command) = command {
             let comment = format!("core file of `{node}`: {command}");
             bundle_facts.comments.push(comment);
@@ -285,16 +287,16 @@ fn add_replay_command(finished: &mut FinishedUnit, directory: &Path) {
         finished.report.rerun = Some(command);
         last.bundle.rerun_note = replay.note();
     } else {
-        last.bundle.comments.push(replay.text(directory));
+        last.bundle.comments.push(replay.instructions(directory));
     }
 }
 
 /// Returns the name and the contents of each text file of the bundle.
 fn render_texts(report: &Report, kind: AttemptKind) -> Vec<(String, String)> {
-    let run = Run {
+    let run = RunFacts {
         executable: bundle::executable_name(),
         is_retried: kind == AttemptKind::Retried,
         nextest_attempt: index_entry::nextest_attempt().map(|attempt| attempt.number),
     };
-    bundle_texts::of(report, &run)
+    bundle_texts::render_files(report, &run)
 }

@@ -13,8 +13,8 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use peer_report::campaign::{Campaign, CampaignFinding, Shrunk, State};
-use peer_report::report::{OF_CAMPAIGN, Report};
+use peer_report::campaign::{Campaign, CampaignFinding, CampaignState, ShrunkSchedule};
+use peer_report::report::{CAMPAIGN_ROUNDS, Report};
 
 #[cfg(feature = "harness")]
 use crate::bundle;
@@ -73,7 +73,7 @@ impl CampaignReporter {
     ) -> Option<Box<FinishedUnit>> {
         let report = &finished.report;
         // A round of a campaign has a result of its own only if it is a finding.
-        let is_campaign_round = report.rounds == OF_CAMPAIGN;
+        let is_campaign_round = report.rounds == CAMPAIGN_ROUNDS;
         if !is_campaign_round {
             return Some(finished);
         }
@@ -115,7 +115,7 @@ impl CampaignReporter {
     pub(super) fn update(&mut self, campaign: &mut Campaign) -> Vec<RunNote> {
         // A summary that arrives after `stop` must not revive its campaign.
         if self.is_stopped {
-            campaign.state = State::Stopped;
+            campaign.state = CampaignState::Stopped;
             for finding in &mut campaign.findings {
                 finding.is_shrinking = false;
             }
@@ -133,7 +133,7 @@ impl CampaignReporter {
         let running: Vec<Campaign> = self
             .by_test
             .values()
-            .filter(|tracked| tracked.last.state == State::Running)
+            .filter(|tracked| tracked.last.state == CampaignState::Running)
             .filter_map(TrackedCampaign::current_summary)
             .collect();
 
@@ -159,15 +159,15 @@ fn describe_finding(finding: &CampaignFinding) -> String {
 /// is, or why that could not be written.
 fn final_lines(campaign: &Campaign, summary_note: Option<String>) -> Vec<String> {
     let first_line = match summary_note {
-        Some(note) => format!("{}; {note}", campaign.line()),
-        None => campaign.line(),
+        Some(note) => format!("{}; {note}", campaign.status_line()),
+        None => campaign.status_line(),
     };
 
     let mut lines = vec![first_line];
     if campaign.faults > 0 {
-        lines.push(campaign.coverage());
+        lines.push(campaign.coverage_line());
     }
-    if campaign.state == State::Stopped {
+    if campaign.state == CampaignState::Stopped {
         for finding in &campaign.findings {
             lines.push(format!(
                 "the finding of round {}: {}",
@@ -181,7 +181,7 @@ fn final_lines(campaign: &Campaign, summary_note: Option<String>) -> Vec<String>
 
 /// Adds the shrunk schedule to a result and its bundle. Returns a line to print, with a write error
 /// or with the command that reruns that schedule.
-fn add_shrunk_schedule(result: &mut FinishedUnit, shrunk: &Shrunk) -> Option<String> {
+fn add_shrunk_schedule(result: &mut FinishedUnit, shrunk: &ShrunkSchedule) -> Option<String> {
     let attempt = result.report.attempts.last_mut()?;
     attempt.add_shrunk(shrunk);
     #[cfg(feature = "harness")]
@@ -215,13 +215,13 @@ impl TrackedCampaign {
         let summary_note = self.write(campaign);
 
         // Before the first summary, `last` is a default value, whose state is `Running`.
-        let was_running = self.last.state == State::Running;
+        let was_running = self.last.state == CampaignState::Running;
         if was_running {
-            if campaign.state != State::Running {
+            if campaign.state != CampaignState::Running {
                 lines.extend(final_lines(campaign, summary_note));
             } else if self.is_progress_due(campaign) {
                 self.last_progress_at = campaign.took;
-                lines.push(campaign.line());
+                lines.push(campaign.status_line());
             }
         }
 
@@ -257,7 +257,7 @@ impl TrackedCampaign {
                 // Keep the schedule that is in the bundle. After an interrupt, that is the best
                 // schedule of that moment.
                 finding.shrunk = previous.shrunk.clone();
-            } else if let Some(shrunk) = finding.settled() {
+            } else if let Some(shrunk) = finding.final_shrunk_schedule() {
                 lines.push(format!(
                     "the finding of round {round}: {}",
                     shrunk.summary()

@@ -7,7 +7,7 @@ use peer_base::text::truncate;
 use peer_base::util::setting;
 use peer_report::json::result_json;
 use peer_report::render::palette::Palette;
-use peer_report::render::result::{Rendered, round, skip_reason};
+use peer_report::render::result::{RenderedReport, describe_round, skip_reason};
 use peer_report::report::Report;
 
 use crate::bundle::{github_summary, run_index};
@@ -32,7 +32,7 @@ pub(super) fn nextest_attempt() -> Option<NextestAttempt> {
 
 /// Adds the result to the run's index and to the GitHub job summary. Returns a message for each
 /// write error.
-pub(super) fn add_to_index(result: &Rendered<'_>) -> Vec<String> {
+pub(super) fn add_to_index(result: &RenderedReport<'_>) -> Vec<String> {
     let report = result.report;
     let is_retry =
         report.attempt > 1 || nextest_attempt().is_some_and(|attempt| attempt.number > 1);
@@ -57,17 +57,17 @@ pub(super) fn add_to_index(result: &Rendered<'_>) -> Vec<String> {
         verdict,
         attempt: describe_attempt(report),
         is_retry,
-        took: result.last.took,
+        took: result.last_attempt.took,
         headline: &Palette::Plain.sanitize(&headline),
         first_facts: &Palette::Plain.sanitize(&first_facts),
         cause_key: &Palette::Plain.sanitize(truncate::prefix(&cause_key, MAX_HEADLINE_BYTES)),
-        page: result.last.bundle.page.as_deref(),
-        campaign_page: result.last.bundle.campaign.as_deref(),
+        page: result.last_attempt.bundle.page.as_deref(),
+        campaign_page: result.last_attempt.bundle.campaign.as_deref(),
     })
 }
 
 /// Returns the beginning of a failure's headline, or of the reason for a skip.
-fn short_headline(result: &Rendered<'_>) -> String {
+fn short_headline(result: &RenderedReport<'_>) -> String {
     let verdict = &result.report.verdict;
     let headline = if verdict.fails() {
         result.headline.clone()
@@ -84,8 +84,8 @@ fn short_headline(result: &Rendered<'_>) -> String {
 
 /// Names the round and the attempt of a result. The text is empty if the test runs only once.
 fn describe_attempt(report: &Report) -> String {
-    let mut parts = Vec::from_iter(round(report));
-    if let Some(test) = report.test()
+    let mut parts = Vec::from_iter(describe_round(report));
+    if let Some(test) = report.declaration()
         && test.retries > 0
     {
         let total = test.retries as usize + 1;

@@ -11,9 +11,9 @@ use std::io::{self, IsTerminal};
 use peer_base::text::sanitize;
 use peer_base::util::setting;
 use peer_base::util::timeouts::debugged_node;
-use peer_report::campaign::State;
+use peer_report::campaign::CampaignState;
 use peer_report::render::palette::Palette;
-use peer_report::render::result::{Rendered, round};
+use peer_report::render::result::{RenderedReport, describe_round};
 use peer_report::report::{Attempt, Report};
 use peer_report::verdict::ShouldPanic;
 
@@ -53,10 +53,10 @@ fn palette_of_reports() -> Palette {
 /// panic, and a panic with an unexpected message.
 fn is_explained_by_libtest(report: &Report) -> bool {
     let expects_panic = report
-        .test()
+        .declaration()
         .is_some_and(|test| test.should_panic != ShouldPanic::No);
     let problem = report
-        .decisive()
+        .decisive_attempt()
         .and_then(|attempt| attempt.problem.as_ref());
     let is_panic_missing = problem.is_none();
     let has_panicked = problem.is_some_and(|problem| problem.panic_message().is_some());
@@ -150,7 +150,7 @@ impl LibtestReporter {
                 }
                 // Hold the findings until the campaign ends. Libtest shows a captured report only
                 // at the end anyway, and an interrupt would lose it.
-                if campaign.state != State::Running {
+                if campaign.state != CampaignState::Running {
                     self.print_findings();
                 }
             }
@@ -202,7 +202,7 @@ impl LibtestReporter {
         }
 
         let result = verbosity::render_for_terminal(report);
-        for (next_attempt, earlier) in (2..).zip(&result.earlier) {
+        for (next_attempt, earlier) in (2..).zip(&result.earlier_attempts) {
             let text = format!(
                 "{}\ntried again, attempt {next_attempt} of {}",
                 earlier.text(),
@@ -220,19 +220,19 @@ impl LibtestReporter {
     /// Prints the lines of output that were not shown live.
     fn print_unshown_output(&mut self, attempt: &Attempt) {
         for line in attempt.output.iter().filter(|line| !line.is_shown) {
-            let text = notes::render_live_line(attempt.labels.of(&line.node), &line.to_string());
+            let text = notes::render_live_line(attempt.labels.get(&line.node), &line.to_string());
             self.print(Palette::Plain, &text);
         }
     }
 
     /// Prints the report of a failure, and keeps its reason for the final `Error:` line. If libtest
     /// explains the failure itself, prints only the round and the path of the bundle.
-    fn print_failure(&mut self, result: &Rendered<'_>) {
-        if let Some(round) = round(result.report) {
+    fn print_failure(&mut self, result: &RenderedReport<'_>) {
+        if let Some(round) = describe_round(result.report) {
             self.print(Palette::Plain, &round);
         }
         if is_explained_by_libtest(result.report) {
-            if let Some(page) = &result.last.bundle.page {
+            if let Some(page) = &result.last_attempt.bundle.page {
                 self.print(Palette::Plain, &format!("its bundle: {}", page.display()));
             }
             return;
@@ -242,7 +242,7 @@ impl LibtestReporter {
             ReportDestination::Captured => palette_of_reports(),
             ReportDestination::Uncaptured | ReportDestination::Text(_) => Palette::Plain,
         };
-        let follows_live_output = result.last.output.iter().any(|line| line.is_shown);
+        let follows_live_output = result.last_attempt.output.iter().any(|line| line.is_shown);
         let separator = if follows_live_output {
             notes::REPORT_SEPARATOR
         } else {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use peer_report::render::result::Rendered;
+use peer_report::render::result::RenderedReport;
 
 use crate::event::{RunEvent, RunningAttempt};
 use crate::report::notes::AttemptActivity;
@@ -13,7 +13,7 @@ pub(super) enum ReporterMessage<'a> {
     Event(&'a RunEvent),
     /// The result of a test or a hook. `done` tests of the run have a result by now.
     Result {
-        result: &'a Rendered<'a>,
+        result: &'a RenderedReport<'a>,
         done: usize,
     },
     /// A test or a hook has been running for a long time.

@@ -1,6 +1,6 @@
 //! Renders notes. `activity` renders the status of long-running tests and hooks.
 
-use peer_report::render::result::blocked;
+use peer_report::render::result::describe_blocked_thread;
 
 use crate::declare::Hook;
 use crate::event::{RunNote, UnitKind};
@@ -19,7 +19,7 @@ pub(super) const REPORT_SEPARATOR: &str = "\n======== report ========\n";
 pub(crate) fn render_note(name: &str, note: &RunNote) -> String {
     let text = match note {
         RunNote::DirectoryKept(path) => format!("kept directory: {}", path.display()),
-        RunNote::Blocked(thread) => blocked(thread),
+        RunNote::Blocked(thread) => describe_blocked_thread(thread),
         RunNote::SignalsNotWatched(error) => {
             format!("cannot watch signals: {error}; Ctrl-C will kill this run at once")
         }

@@ -11,7 +11,7 @@ use peer_base::util::mutex::Mutex;
 use peer_report::facts::line::{Line, LineKind};
 use peer_report::problem::Problem;
 use peer_report::render::palette::Palette;
-use peer_report::render::result::Rendered;
+use peer_report::render::result::RenderedReport;
 use peer_report::report::{Attempt, Report};
 
 use super::libtest::LibtestReporter;
@@ -105,7 +105,7 @@ impl PlainTestReport {
             // Both times count from the start of the test.
             let is_after_failure = line.at > attempt.took;
             if is_after_failure && line.kind == LineKind::Output {
-                let label = attempt.labels.of(&line.node);
+                let label = attempt.labels.get(&line.node);
                 text.push_str(&notes::render_live_line(label, &format!("{line}\n")));
             }
         }
@@ -133,7 +133,7 @@ impl PlainTestReport {
     /// Confirms the failure: adds the report to the run's index, and prints the failure reason for
     /// nextest.
     pub(crate) fn confirm(&self) {
-        let result = Rendered::of(&self.report);
+        let result = RenderedReport::full(&self.report);
         #[cfg(feature = "harness")]
         if crate::bundle::is_enabled() {
             let problems = super::index_entry::add_to_index(&result);

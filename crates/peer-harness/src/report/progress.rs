@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use peer_base::util::timeouts;
-use peer_report::campaign::State;
+use peer_report::campaign::CampaignState;
 use peer_report::render::palette::Palette;
 
 use crate::event::{RunEvent, RunningAttempt};
@@ -65,9 +65,9 @@ impl RunProgress {
             RunEvent::CampaignUpdated(campaign) => {
                 // The progress of the campaign replaces the entry of its first round.
                 self.remove(&campaign.test);
-                if campaign.state == State::Running {
+                if campaign.state == CampaignState::Running {
                     self.campaigns
-                        .insert(campaign.test.clone(), campaign.brief());
+                        .insert(campaign.test.clone(), campaign.format_counts());
                 } else {
                     self.campaigns.remove(&campaign.test);
                 }

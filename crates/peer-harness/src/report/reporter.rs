@@ -7,8 +7,8 @@
 
 use std::thread::{self, JoinHandle};
 
-use peer_report::campaign::{Campaign, State};
-use peer_report::render::result::Rendered;
+use peer_report::campaign::{Campaign, CampaignState};
+use peer_report::render::result::RenderedReport;
 
 use super::bundle::{self, BundleRecorder};
 use super::campaign::CampaignReporter;
@@ -219,7 +219,7 @@ impl RunReporter {
 
         if let Some(finished) = self.campaigns.hold_if_finding(finished) {
             self.dispatch(&ReporterMessage::Result {
-                result: &Rendered::of(&finished.report),
+                result: &RenderedReport::full(&finished.report),
                 done,
             });
         }
@@ -239,7 +239,7 @@ impl RunReporter {
     /// Prints the news of a campaign. The format reporters get only its final summary.
     fn update_campaign(&mut self, mut campaign: Box<Campaign>) {
         // Read the state first, because after an interrupt `update` marks every summary as stopped.
-        let has_ended = campaign.state != State::Running;
+        let has_ended = campaign.state != CampaignState::Running;
         for note in self.campaigns.update(&mut campaign) {
             self.print_note(&campaign.test, &note);
         }
@@ -263,7 +263,7 @@ impl RunReporter {
     fn report_findings(&mut self) {
         for finished in self.campaigns.release_findings() {
             self.dispatch(&ReporterMessage::Result {
-                result: &Rendered::of(&finished.report),
+                result: &RenderedReport::full(&finished.report),
                 done: self.progress.done,
             });
         }

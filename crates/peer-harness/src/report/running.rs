@@ -1,7 +1,7 @@
 //! Shows what the running tests are doing.
 
 use peer_base::util::timeouts::{Deadline, NODE_QUERY_TIMEOUT};
-use peer_report::render::phrases::seconds;
+use peer_report::render::phrases::format_seconds;
 
 use super::stderr;
 use crate::event::{RunningAttempt, running};
@@ -24,11 +24,13 @@ pub(crate) fn print_running() {
 fn render_activity_and_stacks(running: &RunningAttempt) -> String {
     let deadline = Deadline::after(NODE_QUERY_TIMEOUT);
     let peers = PeerSnapshots::capture_and_inspect(&running.scope, deadline);
-    let stacks =
-        peer_report::render::stacks::listing(&peers.stacks.nodes(), &peers.suspended_functions);
+    let stacks = peer_report::render::stacks::render_stacks(
+        &peers.stacks.nodes(),
+        &peers.suspended_functions,
+    );
 
     let name = &running.name;
-    let running_time = seconds(running.started_at.elapsed());
+    let running_time = format_seconds(running.started_at.elapsed());
     let activity = AttemptActivity::capture(running).text();
     format!("[peer] {name} has been running for {running_time}\n{activity}{stacks}")
 }

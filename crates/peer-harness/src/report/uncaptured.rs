@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use peer_base::text::sanitize;
 use peer_report::render::palette::Palette;
-use peer_report::render::result::{Rendered, skip_reason};
+use peer_report::render::result::{RenderedReport, skip_reason};
 use peer_report::verdict::TestVerdict;
 use peer_runtime::os;
 use peer_runtime::process::run_identity;
@@ -24,11 +24,11 @@ use crate::report::notes;
 const NEXTEST_PROGRESS_LINES: usize = 10;
 
 /// Prints the reason if the test was skipped, or passed only on a retry.
-pub(super) fn print_if_skipped_or_flaky(result: &Rendered<'_>) {
+pub(super) fn print_if_skipped_or_flaky(result: &RenderedReport<'_>) {
     let report = result.report;
     let status = match &report.verdict {
         // A call of `skip` gives the verdict `Ignored`. The skip of a hook gets no line of its own.
-        TestVerdict::Ignored(_) if report.test().is_some() => {
+        TestVerdict::Ignored(_) if report.declaration().is_some() => {
             let reason = skip_reason(&report.verdict);
             format!(
                 "skipped: {}",
@@ -37,7 +37,7 @@ pub(super) fn print_if_skipped_or_flaky(result: &Rendered<'_>) {
         }
         TestVerdict::Flaky { attempt } => {
             let mut text = format!("is flaky: it passed on attempt {attempt}");
-            for earlier in &result.earlier {
+            for earlier in &result.earlier_attempts {
                 if let Some(page) = &earlier.attempt.bundle.page {
                     text.push_str(&format!("\n  failed attempt: {}", page.display()));
                 }
@@ -57,7 +57,7 @@ pub(crate) fn print_events_after_run(events: &RunEventReceiver) {
     while let Ok(Some(event)) = events.recv_timeout(Duration::ZERO) {
         match event {
             RunEvent::UnitFinished { finished, .. } if finished.report.verdict.fails() => {
-                let report = Rendered::of(&finished.report).failure(Palette::Plain);
+                let report = RenderedReport::full(&finished.report).failure_text(Palette::Plain);
                 stderr::print(&format!(
                     "[peer] this happened after the run had ended:\n{report}"
                 ));

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts;
 use peer_report::problem::Problem;
-use peer_report::report::Blocked;
+use peer_report::report::BlockedThread;
 use peer_report::verdict::ShouldPanic;
 use peer_runtime::scope::{
     CleanupVerdict, LiveOutputSink, OutputCollection, Scope, ScopeConclusion,
@@ -433,7 +433,7 @@ impl AttemptTeardown<'_> {
             });
         } else {
             move_panic_into_problem(&mut problem, self.worker.scope(), PanicBacktrace::Resolve);
-            self.outcome.attempt.later.push((hook, problem));
+            self.outcome.attempt.cleanup_failures.push((hook, problem));
         }
     }
 
@@ -454,7 +454,10 @@ impl AttemptTeardown<'_> {
     fn join_and_take_outcome(mut self, scope_ended_at: Instant) -> AttemptOutcome {
         let mut outcome = self.outcome;
         if let Some(after) = self.worker.join(scope_ended_at) {
-            outcome.attempt.blocked.push(Blocked { hook: None, after });
+            outcome
+                .attempt
+                .blocked_threads
+                .push(BlockedThread { hook: None, after });
         }
 
         // A crash that happened just before the scope ended also fails the test.
@@ -467,7 +470,7 @@ impl AttemptTeardown<'_> {
 
         for AbandonedHook { path, mut worker } in self.abandoned_hooks {
             if let Some(after) = worker.join(scope_ended_at) {
-                outcome.attempt.blocked.push(Blocked {
+                outcome.attempt.blocked_threads.push(BlockedThread {
                     hook: Some(path),
                     after,
                 });
@@ -603,7 +606,7 @@ fn clean_up_scope(
     if !has_failed {
         // Remember the stopped peers to which some code still holds a handle.
         scope.record_stale_handles();
-        for blocked in &outcome.attempt.blocked {
+        for blocked in &outcome.attempt.blocked_threads {
             add_note(RunNote::Blocked(blocked.clone()));
         }
     }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::{io_thread, timeouts};
 use peer_report::problem::Problem;
-use peer_report::report::Blocked;
+use peer_report::report::BlockedThread;
 use peer_runtime::scope::{CleanupVerdict, LiveOutputSink, OutputCollection, Scope};
 use peer_runtime::verdicts::incident::JudgedIncident;
 use peer_runtime::verdicts::verdict::VerdictContext;
@@ -282,9 +282,9 @@ impl GroupScope {
         let send_note = |note| sink.send_note(hook_path, note);
 
         if let Some(after) = self.worker.join(timeouts::now()) {
-            let blocked = Blocked { hook: None, after };
+            let blocked = BlockedThread { hook: None, after };
             match failed_hook {
-                Some(outcome) => outcome.attempt.blocked.push(blocked),
+                Some(outcome) => outcome.attempt.blocked_threads.push(blocked),
                 None => send_note(RunNote::Blocked(blocked)),
             }
         }

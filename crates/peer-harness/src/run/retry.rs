@@ -41,7 +41,7 @@ pub(super) fn run(
         last = run_attempt(number);
     }
 
-    let last_verdict = TestVerdict::of_attempt(test.should_panic, last.attempt.problem.as_ref());
+    let last_verdict = TestVerdict::from_attempt(test.should_panic, last.attempt.problem.as_ref());
     let verdict = match earlier_attempts.last() {
         Some(_) if last_verdict == TestVerdict::Passed => TestVerdict::Flaky { attempt: number },
         // A skip must not hide an earlier failure. A failed init hook also counts as a skip.
@@ -65,7 +65,7 @@ fn abridge(outcome: &AttemptOutcome) -> AttemptOutcome {
         labels: outcome.labels(),
         output: attempt.output[first_kept_line..].to_vec(),
         directory: attempt.directory.clone(),
-        blocked: attempt.blocked.clone(),
+        blocked_threads: attempt.blocked_threads.clone(),
         ..Attempt::default()
     })
 }
@@ -76,7 +76,7 @@ fn may_pass_on_retry(test: &Test, problem: Option<&Problem>) -> bool {
     match problem {
         problem if test.should_panic.accepts(problem) => false,
         Some(problem @ Problem::Init { .. }) => problem.is_infrastructure(),
-        Some(problem) => TestVerdict::of(problem).fails(),
+        Some(problem) => TestVerdict::from_problem(problem).fails(),
         // The test was expected to panic, but did not.
         None => true,
     }

@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use peer_base::util::mutex::Mutex;
 use peer_report::problem::Problem;
-use peer_report::render::result::Rendered;
-use peer_report::report::OF_CAMPAIGN;
+use peer_report::render::result::RenderedReport;
+use peer_report::report::CAMPAIGN_ROUNDS;
 use peer_report::verdict::TestVerdict;
 use peer_runtime::scope::Scope;
 
@@ -221,10 +221,10 @@ impl ScheduledTest<'_> {
     ) -> String {
         let mut finished = self.finished_unit(verdict, vec![outcome]);
         if let Some(round) = round {
-            finished = finished.with_round(round, OF_CAMPAIGN);
+            finished = finished.with_round(round, CAMPAIGN_ROUNDS);
         }
 
-        let headline = Rendered::of(&finished.report).headline;
+        let headline = RenderedReport::full(&finished.report).headline;
         self.results.report_finished(finished);
         headline
     }

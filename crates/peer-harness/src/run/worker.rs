@@ -306,7 +306,7 @@ impl ScopeWorker {
     /// Takes a snapshot of the peers. After a timeout, it also says where the job is stuck.
     fn inspect_abandoned_job(&mut self, problem: &Problem) -> PeerSnapshots {
         let test_location = if peer_inspect::CAN_INSPECT && problem.is_timeout() {
-            self.locate_job().as_ref().map(Place::of)
+            self.locate_job().as_ref().map(Place::from_trace)
         } else {
             None
         };

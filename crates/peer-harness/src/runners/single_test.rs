@@ -150,9 +150,9 @@ pub(crate) struct DecisiveResult {
 
 impl DecisiveResult {
     fn from_report(report: &Report) -> Self {
-        let is_test = report.test().is_some();
+        let is_test = report.declaration().is_some();
         let problem = report
-            .decisive()
+            .decisive_attempt()
             .and_then(|attempt| attempt.problem.as_ref());
         // Only a panic of the test itself is passed on for libtest's `#[should_panic]` check, not a
         // panic of a hook.

@@ -31,13 +31,13 @@ impl CrashWatch {
     }
 
     /// Returns `Healthy` without examining the process.
-    pub fn look_for_handler(&self, _: CheckDepth) -> Condition {
+    pub fn check_for_handler(&self, _: CheckDepth) -> Condition {
         Condition::Healthy
     }
 
     /// Returns `None`. This method describes the side effects of tracing, and this build never
     /// traces.
-    pub fn remark(&self) -> Option<String> {
+    pub fn side_effect_note(&self) -> Option<String> {
         None
     }
 

@@ -26,7 +26,7 @@ impl CrashSite {
     ) -> Option<Self> {
         // Read memory through the thread id instead of the pid. If the main thread has exited, the
         // pid gives no access to the memory.
-        let sample = traced::of_crash(tid, CrashNotice { registers })?;
+        let sample = traced::sample_crash(tid, CrashNotice { registers })?;
 
         let is_overflow =
             fault_address.is_some_and(|address| address.abs_diff(registers.sp) < STACK_GUARD_SIZE);
@@ -47,7 +47,7 @@ impl CrashSite {
     pub(super) fn report(&self) -> CrashReport {
         CrashReport {
             is_overflow: self.is_overflow,
-            ..traced::describe(&self.sample)
+            ..traced::describe_crash(&self.sample)
         }
     }
 }

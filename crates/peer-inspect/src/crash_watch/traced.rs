@@ -67,7 +67,7 @@ impl CrashWatch {
 
     /// Checks whether any thread is running the handler of a crash signal. Returns `Suspect` if the
     /// check was inconclusive.
-    pub fn look_for_handler(&self, depth: CheckDepth) -> Condition {
+    pub fn check_for_handler(&self, depth: CheckDepth) -> Condition {
         if depth == CheckDepth::Thorough {
             // Let the tracer catch up first, because a thread may be stopped at a signal that the
             // tracer has not processed yet.
@@ -141,7 +141,7 @@ impl CrashWatch {
     }
 
     /// Returns a note for the user if tracing may have changed the behaviour of the process.
-    pub fn remark(&self) -> Option<String> {
+    pub fn side_effect_note(&self) -> Option<String> {
         let description = match self.tracer.as_ref()?.status().side_effect? {
             SideEffect::IgnoredSignal(signal) => {
                 format!(

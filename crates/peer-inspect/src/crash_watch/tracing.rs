@@ -50,8 +50,9 @@ pub fn is_traceable(program: &Path) -> bool {
 
     // A sanitizer's runtime is either linked in, and then runs before the constructors, or it is a
     // shared library such as `libasan.so`.
-    let is_sanitized = || elf.has(".preinit_array") || elf.section_contains(".dynstr", "san.so");
-    elf.has(".symtab") && elf.section_contains(".comment", "rustc") && !is_sanitized()
+    let is_sanitized =
+        || elf.has_section(".preinit_array") || elf.section_contains(".dynstr", "san.so");
+    elf.has_section(".symtab") && elf.section_contains(".comment", "rustc") && !is_sanitized()
 }
 
 /// Returns `false`, because this build cannot trace processes.

@@ -4,7 +4,7 @@
 //! The kernel counts how often a thread has begun to wait. A `ptrace` stop is such a wait, and a
 //! thread that was asleep begins its own wait again afterwards. Any test may stop a shared node at
 //! any time, and a tracer stops a thread for each signal. So the tracer reports each stop to this
-//! module, and [`Counters`] subtracts those waits:
+//! module, and [`ThreadCounters`] subtracts those waits:
 //!
 //! ```text
 //!                                  kernel's count   caused   own waits
@@ -70,7 +70,7 @@ pub(crate) enum Motion {
 
 /// The counters of a thread at one moment.
 #[derive(Clone, Copy)]
-pub(crate) struct Counters {
+pub(crate) struct ThreadCounters {
     read_at: Instant,
     state: RunState,
     /// The number of times that the thread has begun a wait of its own. It is too low by one while
@@ -80,9 +80,9 @@ pub(crate) struct Counters {
     pub(crate) cpu_time: Option<Duration>,
 }
 
-impl Counters {
+impl ThreadCounters {
     /// Returns `None` if the thread has ended.
-    pub(crate) fn of(tid: u32) -> Option<Self> {
+    pub(crate) fn read(tid: u32) -> Option<Self> {
         // The order matters. If the kernel's count includes a stop, then either `state` shows that
         // the stop lasts, or `CAUSED_WAITS` includes it, too.
         let all_waits = ThreadStatus::read(tid)?.voluntary_switches()?.cast_signed();
@@ -135,7 +135,7 @@ impl Counters {
     ///
     /// Take this reading while the thread is stopped. Directly after a stop, the kernel may show a
     /// thread as asleep before it has counted that wait.
-    pub(crate) fn until(self, later: Self) -> Motion {
+    pub(crate) fn motion_until(self, later: Self) -> Motion {
         let new_waits = later.waits - self.waits;
         let has_waited = new_waits > 0;
         let run_time = self.run_time_until(later);
@@ -171,14 +171,14 @@ mod tests {
 
     #[test]
     fn a_thread_that_returns_from_a_stop_does_not_move() {
-        let first = Counters {
+        let first = ThreadCounters {
             read_at: Instant::now(),
             state: RunState::Traced,
             waits: 7,
             cpu_time: Some(MIN_SPIN_TIME * 4),
         };
         let motion = |state, waits, run_time| {
-            first.until(Counters {
+            first.motion_until(ThreadCounters {
                 read_at: first.read_at + MIN_SPIN_TIME * 8,
                 state,
                 waits,

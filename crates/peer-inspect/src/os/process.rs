@@ -6,7 +6,7 @@ use peer_base::os::processes::ProcessTableEntry;
 
 /// Returns the start time of a process, which distinguishes it from a later process with the same
 /// id.
-pub fn started(pid: u32) -> Option<u64> {
+pub fn process_start_time(pid: u32) -> Option<u64> {
     ProcessTableEntry::read(pid).map(|process| process.start_time)
 }
 

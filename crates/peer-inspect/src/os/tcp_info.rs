@@ -8,7 +8,7 @@ use peer_base::os::TcpInfo;
 
 /// The traffic in one direction of a connection, counted since the connection was opened.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Flow {
+pub(crate) struct TcpFlow {
     pub(crate) bytes: u64,
     pub(crate) segments: u32,
     /// The time since the last data segment. Its resolution is one tick of the kernel's clock,
@@ -19,8 +19,8 @@ pub(crate) struct Flow {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TcpCounters {
     /// The data that was sent, not counting retransmissions.
-    pub(crate) sent: Flow,
-    pub(crate) received: Flow,
+    pub(crate) sent: TcpFlow,
+    pub(crate) received: TcpFlow,
     /// The time since the last acknowledgement arrived, with or without data.
     pub(crate) ack_age: Duration,
     /// Whether the socket is in the kernel's "ping-pong" mode. A socket enters this mode when it
@@ -41,12 +41,12 @@ pub(crate) fn tcp_counters(descriptor: RawFd) -> Option<TcpCounters> {
     let has_replied = is_in_ping_pong_mode(descriptor)?;
 
     Some(TcpCounters {
-        sent: Flow {
+        sent: TcpFlow {
             bytes: info.bytes_sent_once(),
             segments: info.data_segs_out.wrapping_sub(info.total_retrans),
             age: Duration::from_millis(info.last_data_sent.into()),
         },
-        received: Flow {
+        received: TcpFlow {
             bytes: info.bytes_received,
             segments: info.data_segs_in,
             age: Duration::from_millis(info.last_data_recv.into()),

@@ -97,11 +97,14 @@ use peer_base::util::timeouts::{CRASH_INSPECTION_TIMEOUT, Deadline, PENDING_INPU
 
 use super::ptrace::Stop;
 #[cfg(exec)]
-pub use editor::{Editor, Moment, RESTART, RESTART_ALWAYS, RESTART_BY_ACTION, SystemCall};
+pub use editor::{
+    RESTART_ALWAYS, RESTART_BY_ACTION, RESTART_UNLESS_HANDLED, SyscallEditor, SyscallMoment,
+    SystemCall,
+};
 pub(crate) use halt::Halt;
 use halt::HaltRequest;
 #[cfg(exec)]
-pub use new_program::{Execution, NewProgram};
+pub use new_program::{ExecHandler, NewProgram};
 use reasons::Observer;
 use session::{AttachTarget, Session};
 pub(crate) use status::{SideEffect, TracingStatus};

@@ -13,7 +13,7 @@ use peer_base::diag::user_frames;
 
 /// The number of a node's threads and tasks for each value of [`Actor::spawned`]. Running tasks are
 /// counted too.
-pub(super) type Spawned = HashMap<u64, usize>;
+pub(super) type SpawnCounts = HashMap<u64, usize>;
 
 /// A participant in the wait-for graph. It is a thread that runs user code, one branch of a task
 /// (such as an arm of a `select!`), or a library future that carries requests over a connection.
@@ -39,10 +39,10 @@ pub(super) struct Actor {
     /// Identifies the function or future that the thread or task was spawned with. The value is the
     /// same in all processes that run the same executable. It is 0 for runtime threads and for
     /// remote functions.
-    pub(super) spawned: u64,
+    pub(super) spawn_id: u64,
     pub(super) progress: Progress,
     /// For a thread that spins, how long it was seen to do so.
-    pub(super) computed: Option<Duration>,
+    pub(super) spin_time: Option<Duration>,
 }
 
 /// What an actor did while it was watched.
@@ -84,7 +84,7 @@ pub(super) enum Resource {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Holding {
     /// The actor is known to hold this resource.
-    Sure(Resource),
+    Certain(Resource),
     /// This address was found on the thread's stack. It may be left over from an earlier call.
     Guess(u64),
     /// The address of a resource inside a message that is queued in the actor's channel. An example
@@ -104,9 +104,9 @@ pub(super) enum Holding {
 
 impl Holding {
     /// Converts a holding of a variable that may have been dropped or moved.
-    pub(super) fn doubted(self) -> Option<Self> {
+    pub(super) fn into_doubtful(self) -> Option<Self> {
         match self {
-            Self::Sure(Resource::Memory(address)) | Self::Queued(address) => {
+            Self::Certain(Resource::Memory(address)) | Self::Queued(address) => {
                 Some(Self::Doubtful(address))
             }
             _ => None,
@@ -122,7 +122,7 @@ impl Actor {
 
     /// Returns the most informative wait. If there are several waits, this is the first one that
     /// contends for a resource, such as a lock.
-    pub(super) fn wait(&self) -> Option<Wait> {
+    pub(super) fn main_wait(&self) -> Option<Wait> {
         match self.waits[..] {
             [only] => Some(only),
             _ => self
@@ -135,7 +135,7 @@ impl Actor {
 
     /// Returns the address of the lock, channel or task that the actor waits for.
     pub(super) fn awaited_address(&self) -> Option<u64> {
-        match self.wait()?.resource? {
+        match self.main_wait()?.resource? {
             Resource::Memory(address) => Some(address),
             _ => None,
         }
@@ -147,12 +147,13 @@ impl Actor {
 
     /// Returns whether the actor contends for a resource, such as a lock.
     pub(super) fn is_contended(&self) -> bool {
-        self.wait().is_some_and(|wait| wait.kind.is_contention())
+        self.main_wait()
+            .is_some_and(|wait| wait.kind.is_contention())
     }
 
     /// Returns whether the actor neglects its channel: messages are queued, but the actor waits for
     /// something else and makes no progress.
-    pub(super) fn leaves_messages(&self) -> bool {
+    pub(super) fn neglects_messages(&self) -> bool {
         let has_unread = self
             .holds
             .iter()
@@ -161,7 +162,7 @@ impl Actor {
     }
 
     /// Returns whether the actor is waiting or blocking its runtime, with no observed progress.
-    pub(super) fn is_still(&self) -> bool {
+    pub(super) fn makes_no_progress(&self) -> bool {
         matches!(self.progress, Progress::None | Progress::BlocksRuntime)
     }
 
@@ -170,20 +171,20 @@ impl Actor {
             Progress::Spins => PartyActivity::Spins,
             Progress::BlocksRuntime => PartyActivity::BlocksRuntime,
             Progress::Moves => PartyActivity::Moves,
-            Progress::None => PartyActivity::Waits(self.wait().map(|wait| wait.kind)),
+            Progress::None => PartyActivity::Waits(self.main_wait().map(|wait| wait.kind)),
         }
     }
 
     /// Converts the actor to a `WaitParty`, which describes it in a report. Returns `None` for a
     /// library future.
-    pub(super) fn party(&self, node: &NodeId, link: Option<ChainLink>) -> Option<WaitParty> {
+    pub(super) fn to_party(&self, node: &NodeId, link: Option<ChainLink>) -> Option<WaitParty> {
         let trace = user_frames::extract_trace(&self.frames)?;
         Some(WaitParty {
             node: node.clone(),
             is_thread: self.is_thread,
             trace,
             state: self.state(),
-            computed: self.computed,
+            computed: self.spin_time,
             link,
         })
     }
@@ -196,14 +197,14 @@ impl Actor {
     }
 
     /// Returns the innermost frame of user code.
-    pub(super) fn innermost(&self) -> Option<&StackFrame> {
+    pub(super) fn innermost_user_frame(&self) -> Option<&StackFrame> {
         self.frames.iter().find(|frame| frame.is_user_code())
     }
 
     /// Returns the resources that the actor is known to hold.
-    pub(super) fn resources(&self) -> impl Iterator<Item = Resource> {
+    pub(super) fn held_resources(&self) -> impl Iterator<Item = Resource> {
         self.holds.iter().filter_map(|held| match held {
-            Holding::Sure(resource) => Some(*resource),
+            Holding::Certain(resource) => Some(*resource),
             _ => None,
         })
     }

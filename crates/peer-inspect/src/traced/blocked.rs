@@ -42,7 +42,7 @@ impl BlockedStack {
 
     /// Describes where a dependency has made the call, if one has, and where the user's code is.
     /// Returns `None` without debug information.
-    pub fn path(&self) -> Option<String> {
+    pub fn describe_location(&self) -> Option<String> {
         let sample = Sample::from_local_copy(self.0.as_ref()?).ok()?;
         let thread = symbolize::only_thread(&sample, LineScope::AllCode)?;
         let frames = &thread.frames;

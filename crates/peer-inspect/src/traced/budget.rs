@@ -7,12 +7,12 @@ use rustix::process::{Resource, getrlimit};
 use crate::os::ProcDir;
 
 /// The maximum total size of all heap copies, in bytes.
-pub(super) const TOTAL: u64 = 128 << 20;
+pub(super) const MAX_TOTAL_BYTES: u64 = 128 << 20;
 
 /// The number of bytes that must remain free below this process's memory limits (`RLIMIT_DATA` and
 /// `RLIMIT_AS`). Nothing is copied if less memory is left, because a failed allocation in a test
 /// would abort the process.
-const MIN_FREE_BYTES: u64 = 4 * TOTAL;
+const MIN_FREE_BYTES: u64 = 4 * MAX_TOTAL_BYTES;
 
 static USED_BYTES: AtomicU64 = AtomicU64::new(0);
 
@@ -50,7 +50,7 @@ impl Drop for Chunk {
 
 /// Returns how many more bytes may be copied, given that all copies together are limited to
 /// `ceiling` bytes.
-pub(super) fn left(ceiling: u64) -> u64 {
+pub(super) fn remaining_bytes(ceiling: u64) -> u64 {
     if is_near_limit(Resource::Data, "VmData") || is_near_limit(Resource::As, "VmSize") {
         return 0;
     }

@@ -10,14 +10,14 @@ use super::symbolize;
 use crate::os::crash_notice::CrashNotice;
 
 /// Copies the stack of a crashing thread. The crashing process waits for the copy, and then exits.
-pub fn of_crash(pid: u32, notice: CrashNotice) -> Option<Sample> {
+pub fn sample_crash(pid: u32, notice: CrashNotice) -> Option<Sample> {
     Sample::of_crashing_thread(pid, notice.registers).ok()
 }
 
 /// Builds the report for a crashed thread. It contains the source location of the user code, and
 /// further details for the crash dump: the memory usage of the process, and all frames of the
 /// thread.
-pub fn describe(crash: &Sample) -> CrashReport {
+pub fn describe_crash(crash: &Sample) -> CrashReport {
     let all_frames = symbolize::only_thread(crash, LineScope::AllCode)
         .map(|thread| thread.frames)
         .unwrap_or_default();

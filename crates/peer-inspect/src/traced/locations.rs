@@ -10,7 +10,7 @@ use peer_base::util::timeouts::{Deadline, THREAD_STOP_TIMEOUT};
 use super::code::names::LineScope;
 use super::memory::Memory;
 use super::sample::{self, Sample};
-use super::tasks::Tasks;
+use super::tasks::TaskReader;
 use super::thread::Thread;
 use super::{module, symbolize};
 use crate::os;
@@ -18,13 +18,13 @@ use crate::os::stack_copy::ThreadSample;
 
 /// Returns the current source location of user code in a process's main thread, or in the future
 /// that the main thread is blocked on.
-pub fn place_of_main(pid: u32) -> Option<String> {
+pub fn locate_main_thread(pid: u32) -> Option<String> {
     let sample = sample::sample_all(&[Some(pid)]).pop().flatten()?;
     let main_thread = symbolize::threads(&sample, LineScope::UserCode)
         .into_iter()
         .find(|thread| thread.tid == Some(pid))?;
 
-    if main_thread.actor()?.is_in_block_on()
+    if main_thread.to_actor()?.is_in_block_on()
         && let Some(location) = locate_awaited_future(pid, &sample, &main_thread)
     {
         return Some(location);
@@ -35,14 +35,14 @@ pub fn place_of_main(pid: u32) -> Option<String> {
 /// Returns the source location of the future for which `thread` waits in `block_on`.
 fn locate_awaited_future(pid: u32, sample: &Sample, thread: &Thread) -> Option<String> {
     let (module, image) = module::executable(sample)?;
-    let memory = Memory::of(pid).ok()?;
-    let tasks = Tasks {
-        types: module.tasks(),
+    let memory = Memory::open(pid).ok()?;
+    let tasks = TaskReader {
+        types: module.task_types(),
         memory: &memory,
         image,
     };
 
-    let future = tasks.read(tasks.blocked_on(thread)?);
+    let future = tasks.read(tasks.find_block_on_future(thread)?);
     user_frames::format_location(&future.branches.first()?.frames)
 }
 
@@ -109,13 +109,13 @@ impl OwnFuture {
         let pid = std::process::id();
         let sample = Sample::without_threads(pid).ok()?;
         let (module, image) = module::executable(&sample)?;
-        let tasks = Tasks {
-            types: module.tasks(),
-            memory: &Memory::of(pid).ok()?,
+        let tasks = TaskReader {
+            types: module.task_types(),
+            memory: &Memory::open(pid).ok()?,
             image,
         };
 
-        let future = tasks.read(tasks.boxed(self.0)?);
+        let future = tasks.read(tasks.find_boxed_future(self.0)?);
         future
             .branches
             .iter()

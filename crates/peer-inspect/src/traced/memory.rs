@@ -58,7 +58,7 @@ struct AnonymousMapping {
 
 impl Memory {
     /// Opens the memory of a live process.
-    pub(super) fn of(pid: u32) -> io::Result<Self> {
+    pub(super) fn open(pid: u32) -> io::Result<Self> {
         Ok(Self {
             pid,
             file: ProcDir::for_pid(pid).open_memory()?,
@@ -67,14 +67,14 @@ impl Memory {
     }
 
     /// Returns how many bytes the heaps and stacks of the process use.
-    pub(super) fn size(&self) -> u64 {
+    pub(super) fn used_bytes(&self) -> u64 {
         let mappings = self.anonymous_mappings();
         mappings.iter().map(|mapping| mapping.used_bytes).sum()
     }
 
     /// Copies the heaps and stacks. Returns `None` if the total size of all copies would exceed
     /// `ceiling`. Chunks that are unchanged since the `earlier` copy are shared with it.
-    pub(super) fn copied(self, ceiling: u64, earlier: Option<&Self>) -> Option<Self> {
+    pub(super) fn into_copy(self, ceiling: u64, earlier: Option<&Self>) -> Option<Self> {
         let mut copy = Vec::new();
         let outcome = self.scan(&mut |start, bytes| {
             if bytes.is_empty() {
@@ -192,8 +192,8 @@ impl Memory {
         mappings
     }
 
-    pub(super) fn reader(&self) -> Reader<'_> {
-        Reader {
+    pub(super) fn reader(&self) -> MemoryReader<'_> {
+        MemoryReader {
             memory: self,
             blocks: Vec::new(),
         }
@@ -288,7 +288,7 @@ fn read_pagemap_entries(pagemap: &File, pages: &Range<u64>) -> Option<Vec<u8>> {
 }
 
 /// A caching reader, so that values close to each other need only one system call.
-pub(super) struct Reader<'a> {
+pub(super) struct MemoryReader<'a> {
     memory: &'a Memory,
     blocks: Vec<Block>,
 }
@@ -298,14 +298,14 @@ struct Block {
     bytes: Vec<u8>,
 }
 
-impl Reader<'_> {
+impl MemoryReader<'_> {
     /// Reads a 64-bit word.
-    pub(super) fn word(&mut self, address: u64) -> Option<u64> {
-        self.number(address, 8)
+    pub(super) fn read_word(&mut self, address: u64) -> Option<u64> {
+        self.read_number(address, 8)
     }
 
     /// Reads an unsigned integer of `size` bytes. For a wider integer, returns the low 8 bytes.
-    pub(super) fn number(&mut self, address: u64, size: u64) -> Option<u64> {
+    pub(super) fn read_number(&mut self, address: u64, size: u64) -> Option<u64> {
         let mut newest_first = self.blocks.iter().rev();
         if let Some(number) = newest_first.find_map(|block| block.number(address, size)) {
             return Some(number);

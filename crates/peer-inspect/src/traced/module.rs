@@ -55,7 +55,7 @@ static LOADED_MODULES: Mutex<Vec<(FileId, &'static Module)>> = Mutex::new(Vec::n
 
 impl Module {
     /// Returns the module in a file, and maps the file if that has not happened yet.
-    pub(super) fn of(file: &File) -> Option<&'static Self> {
+    pub(super) fn load(file: &File) -> Option<&'static Self> {
         let id = FileId::new(&file.metadata().ok()?);
         let mut modules = LOADED_MODULES.lock();
         if let Some((_, module)) = modules.iter().find(|(known_id, _)| *known_id == id) {
@@ -101,7 +101,7 @@ impl Module {
     }
 
     fn units(&self) -> &Units {
-        self.units.get_or_init(|| Units::of(self.object))
+        self.units.get_or_init(|| Units::read(self.object))
     }
 
     fn frame_names(&'static self) -> &'static Mutex<FrameNames> {
@@ -119,9 +119,9 @@ impl Module {
     }
 
     /// Returns the types of the module's async tasks.
-    pub(super) fn tasks(&'static self) -> &'static Mutex<TaskTypes> {
+    pub(super) fn task_types(&'static self) -> &'static Mutex<TaskTypes> {
         self.task_types.get_or_init(|| {
-            let types = TaskTypes::of(self.symbols(), self.units(), self.build_directory());
+            let types = TaskTypes::new(self.symbols(), self.units(), self.build_directory());
             Mutex::new(types)
         })
     }
@@ -152,7 +152,7 @@ impl Module {
         };
         *self.has_hyper.get_or_init(|| {
             self.symbols()
-                .paths(Some(hyper::CRATE))
+                .mangled_paths(Some(hyper::CRATE))
                 .any(|(_, path)| is_of_connection(path))
         })
     }
@@ -201,7 +201,7 @@ impl CodeMapping<'_> {
     /// Returns the module for this mapping of the sampled process.
     pub(super) fn load_module(&self, sample: &Sample) -> Option<&'static Module> {
         if sample.executable.path == self.path {
-            return Module::of(&sample.executable.file);
+            return Module::load(&sample.executable.file);
         }
 
         let library = if sample.is_local {
@@ -209,7 +209,7 @@ impl CodeMapping<'_> {
         } else {
             self.find_local_library()?
         };
-        Module::of(&File::open(library).ok()?)
+        Module::load(&File::open(library).ok()?)
     }
 
     /// For a mapping on another host, returns the path of the library in this process that is most

@@ -8,7 +8,7 @@ use std::time::Duration;
 use peer_base::util::sort;
 use peer_base::util::timeouts::{Deadline, PROGRESS_WINDOW};
 
-use crate::os::{self, Counters, ProcDir};
+use crate::os::{self, ProcDir, ThreadCounters};
 
 /// The number of sampling rounds for an idle node.
 const IDLE_NODE_ROUNDS: u32 = 10;
@@ -23,7 +23,7 @@ const STARVATION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Delays each sampling round until the node has run. On a loaded machine, the node may get no CPU
 /// time between two samples, which would then be identical.
-pub(super) struct Pace {
+pub(super) struct SamplingPace {
     /// The threads with the most CPU time. A spinning task may migrate between them. The list is
     /// empty for an idle node.
     busiest_tids: Vec<u32>,
@@ -46,12 +46,12 @@ enum RoundActivity {
     Busy,
 }
 
-impl Pace {
+impl SamplingPace {
     /// If `has_runnable_task` is set, the node counts as busy even if none of its threads is
     /// runnable at this moment.
     pub(super) fn new(tids: impl Iterator<Item = u32>, has_runnable_task: bool) -> Self {
-        let mut threads: Vec<(u32, Counters)> = tids
-            .filter_map(|tid| Some((tid, Counters::of(tid)?)))
+        let mut threads: Vec<(u32, ThreadCounters)> = tids
+            .filter_map(|tid| Some((tid, ThreadCounters::read(tid)?)))
             .collect();
 
         let is_busy = has_runnable_task || threads.iter().any(|(_, counters)| counters.may_spin());
@@ -74,7 +74,7 @@ impl Pace {
     }
 
     /// Returns how many sampling rounds to take before judging the node's progress.
-    pub(super) fn rounds(&self) -> u32 {
+    pub(super) fn planned_rounds(&self) -> u32 {
         if self.busiest_tids.is_empty() {
             IDLE_NODE_ROUNDS
         } else {
@@ -83,7 +83,7 @@ impl Pace {
     }
 
     /// Returns how many rounds have passed.
-    pub(super) fn taken(&self) -> u32 {
+    pub(super) fn completed_rounds(&self) -> u32 {
         self.completed_rounds
     }
 
@@ -108,10 +108,10 @@ impl Pace {
         clippy::disallowed_methods,
         reason = "no event says that a task does not move"
     )]
-    pub(super) fn next_round(&mut self) {
+    pub(super) fn wait_for_next_round(&mut self) {
         let at_start = self.read_counters();
         let activity = loop {
-            std::thread::sleep(PROGRESS_WINDOW / self.rounds());
+            std::thread::sleep(PROGRESS_WINDOW / self.planned_rounds());
             let activity = self.activity_since(&at_start);
             if activity != RoundActivity::Starved || self.deadline.remaining().is_zero() {
                 break activity;
@@ -127,12 +127,12 @@ impl Pace {
     }
 
     /// Reads the counters of the watched threads. A thread that has ended has none.
-    fn read_counters(&self) -> Vec<Option<Counters>> {
+    fn read_counters(&self) -> Vec<Option<ThreadCounters>> {
         let tids = self.busiest_tids.iter();
-        tids.map(|tid| Counters::of(*tid)).collect()
+        tids.map(|tid| ThreadCounters::read(*tid)).collect()
     }
 
-    fn activity_since(&self, at_start: &[Option<Counters>]) -> RoundActivity {
+    fn activity_since(&self, at_start: &[Option<ThreadCounters>]) -> RoundActivity {
         let mut activity = RoundActivity::Idle;
         for (before, now) in at_start.iter().zip(self.read_counters()) {
             if let (Some(before), Some(now)) = (before, now)
@@ -150,17 +150,17 @@ impl Pace {
 
 /// Records how long each thread has gone without a voluntary context switch, by thread id.
 #[derive(Clone, Default)]
-pub(super) struct Unchanged(HashMap<u32, FirstReading>);
+pub(super) struct UnchangedThreads(HashMap<u32, FirstReading>);
 
 /// The first reading of a thread after its last voluntary context switch.
 #[derive(Clone, Copy)]
 struct FirstReading {
-    counters: Counters,
+    counters: ThreadCounters,
     /// The thread's stack pointer, if it was blocked.
     stack_pointer: Option<u64>,
 }
 
-impl Unchanged {
+impl UnchangedThreads {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -181,7 +181,7 @@ impl Unchanged {
     /// Returns the known reading of a thread if the thread is unchanged since then, or else a new
     /// one. Returns `None` if the thread has ended.
     fn first_reading(&self, pid: u32, tid: u32) -> Option<FirstReading> {
-        let counters = Counters::of(tid)?;
+        let counters = ThreadCounters::read(tid)?;
         if let Some(known) = self.0.get(&tid)
             && known.counters.is_unchanged_until(counters)
         {
@@ -201,7 +201,7 @@ pub(super) struct Baseline(HashMap<u32, ThreadBaseline>);
 
 #[derive(Clone, Copy)]
 pub(super) struct ThreadBaseline {
-    pub(super) counters: Counters,
+    pub(super) counters: ThreadCounters,
     /// How long the thread is known to have gone without a voluntary context switch before its
     /// stack was sampled.
     pub(super) unchanged_for: Duration,
@@ -212,7 +212,7 @@ pub(super) struct ThreadBaseline {
 impl Baseline {
     /// `sampled` has the counters of each thread id at the moment of the sample. `unchanged` must
     /// have been updated just before that moment.
-    pub(super) fn new(sampled: &[(u32, Counters)], unchanged: &Unchanged) -> Self {
+    pub(super) fn new(sampled: &[(u32, ThreadCounters)], unchanged: &UnchangedThreads) -> Self {
         let mut threads = HashMap::new();
         for &(tid, counters) in sampled {
             let first_reading = unchanged.0.get(&tid);
@@ -230,7 +230,7 @@ impl Baseline {
         Self(threads)
     }
 
-    pub(super) fn of(&self, tid: u32) -> Option<ThreadBaseline> {
+    pub(super) fn thread(&self, tid: u32) -> Option<ThreadBaseline> {
         self.0.get(&tid).copied()
     }
 }
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn a_task_that_is_always_scheduled_spins_unless_something_holds_it_up() {
-        let pace = |was_busy| Pace {
+        let pace = |was_busy| SamplingPace {
             busiest_tids: vec![0],
             deadline: Deadline::at(None),
             was_busy,
@@ -253,7 +253,7 @@ mod tests {
         assert!(!pace(false).shows_spin(0, BUSY_NODE_ROUNDS, true));
         assert!(!pace(true).shows_spin(3, 5, true));
 
-        let often_idle = Pace {
+        let often_idle = SamplingPace {
             idle_rounds: 10,
             ..pace(true)
         };

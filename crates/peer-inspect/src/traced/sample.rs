@@ -13,7 +13,7 @@ use crate::os::crash_notice::FrameRegisters;
 use crate::os::procfs::{self, ProcFields};
 use crate::os::stack_copy::{ProcessStackCopy, ThreadSample, UnwindRegisters};
 use crate::os::tracer::{self, Halt};
-use crate::os::{Counters, ProcDir, RunState, blocked_registers, run_state};
+use crate::os::{ProcDir, RunState, ThreadCounters, blocked_registers, run_state};
 
 /// The maximum number of bytes copied from one stack.
 const MAX_BYTES_PER_STACK: usize = 256 << 10;
@@ -42,7 +42,7 @@ pub struct Sample {
     /// The threads that were not asleep just before the tracer stopped them.
     pub(super) awake_tids: Vec<u32>,
     /// The counters of the threads while the tracer had stopped them, by thread id.
-    pub(super) counters: Vec<(u32, Counters)>,
+    pub(super) counters: Vec<(u32, ThreadCounters)>,
     /// Whether the process runs on this machine, so that its file paths are valid here.
     pub(super) is_local: bool,
 }
@@ -184,7 +184,7 @@ impl Sample {
         sample.threads = copy_stacks_during_halt(&memory, &tids, &halt);
         sample.counters = tids
             .iter()
-            .filter_map(|tid| Some((*tid, Counters::of(*tid)?)))
+            .filter_map(|tid| Some((*tid, ThreadCounters::read(*tid)?)))
             .collect();
         drop(halt);
 

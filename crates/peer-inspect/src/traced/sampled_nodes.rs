@@ -19,13 +19,13 @@ use super::code::names::LineScope;
 use super::hangs::findings::Findings;
 use super::hangs::graph::NodeState;
 use super::hangs::inspect::Inspection;
-use super::hangs::requests::{self, Clients, Framing};
+use super::hangs::requests::{self, Framing, TestConnections};
 use super::hangs::{listing, missing};
 use super::progress::Baseline;
 use super::sample::Sample;
 use super::thread::Thread;
-use super::traffic::connections::Tracked;
-use super::traffic::snapshots::Past;
+use super::traffic::connections::TrackedConnection;
+use super::traffic::snapshots::PastState;
 use super::traffic::unanswered;
 use super::{module, symbolize};
 use crate::view::{NodeStacks, ObservedConnection, RemoteFunctionPaths};
@@ -108,11 +108,11 @@ impl SampledNodes {
         };
         // Fetch the earlier snapshots before the slow inspection, because a later request may
         // replace them.
-        let past = unanswered::past(&pids, &connections, period);
+        let past = unanswered::find_past_state(&pids, &connections, period);
 
         let nodes = self.inspect_in_parallel(past.as_ref(), scan_time);
         let framings: Vec<Framing> = nodes.iter().map(InspectedNode::framing).collect();
-        let clients = Clients {
+        let clients = TestConnections {
             connections: &connections,
             framings: &framings,
             period,
@@ -122,18 +122,18 @@ impl SampledNodes {
         let present_states: Vec<_> = nodes.iter().map(InspectedNode::present_state).collect();
         let mut analysis = Analysis {
             states: present_states.clone(),
-            findings: Findings::of(&present_states, clients, functions),
+            findings: Findings::analyse(&present_states, clients, functions),
             age: None,
         };
         if let Some(past) = &past
             && nodes.iter().any(InspectedNode::has_past_actors)
         {
             let states: Vec<_> = nodes.iter().map(|node| node.past_state(past)).collect();
-            let mut findings = Findings::of(&states, clients, functions);
+            let mut findings = Findings::analyse(&states, clients, functions);
             let present_hang = &analysis.findings.hang;
 
             if is_past_more_revealing(&findings.hang, present_hang) {
-                let age = failed_at.saturating_duration_since(past.at);
+                let age = failed_at.saturating_duration_since(past.taken_at);
                 mark_past_requests(&mut findings.hang, present_hang, age, past);
                 mark_past_cycles(&mut findings.hang, present_hang, age);
                 analysis = Analysis {
@@ -162,13 +162,13 @@ impl SampledNodes {
     /// Inspects each node on a thread of its own.
     fn inspect_in_parallel(
         &self,
-        past: Option<&Past>,
+        past: Option<&PastState>,
         scan_time: Duration,
     ) -> Vec<InspectedNode<'_>> {
         let inspect = |node: &SampledNode, threads: &[Thread]| {
             let process = node.pid.map(|pid| (pid, &node.baseline));
-            let heap_copy = past.and_then(|past| past.memories.get(&node.pid?));
-            Inspection::of((&node.sample, process), threads, heap_copy, scan_time)
+            let heap_copy = past.and_then(|past| past.heap_copies.get(&node.pid?));
+            Inspection::collect((&node.sample, process), threads, heap_copy, scan_time)
         };
 
         thread::scope(|scope| {
@@ -218,13 +218,13 @@ impl InspectedNode<'_> {
 
     /// Whether the inspection has read the node's actors from an earlier heap copy, too.
     fn has_past_actors(&self) -> bool {
-        self.inspection.earlier.is_some()
+        self.inspection.earlier_actors.is_some()
     }
 
     /// Returns the node's state in the `past` snapshot. Parts that the snapshot lacks are taken
     /// from the present state.
-    fn past_state<'a>(&'a self, past: &'a Past) -> NodeState<'a> {
-        let past_actors = self.inspection.earlier.as_ref();
+    fn past_state<'a>(&'a self, past: &'a PastState) -> NodeState<'a> {
+        let past_actors = self.inspection.earlier_actors.as_ref();
         let past_sockets = self.sampled.pid.and_then(|pid| past.sockets.get(&pid));
         NodeState {
             id: &self.sampled.id,
@@ -258,7 +258,7 @@ impl InspectedNode<'_> {
             thread.tid.is_some_and(|tid| awake_tids.contains(&tid)) && thread.hides_its_work()
         });
         // A node that runs no user code has a different role.
-        let runs_user_code = !self.inspection.spawned.is_empty();
+        let runs_user_code = !self.inspection.count_by_kind.is_empty();
 
         self.inspection.is_complete() && runs_user_code && !has_hidden_work
     }
@@ -267,7 +267,7 @@ impl InspectedNode<'_> {
     fn list_stacks(&self, index: usize, analysis: &Analysis<'_>) -> NodeStacks {
         let state = &analysis.states[index];
         let marks = &analysis.findings.marks;
-        let stacks = listing::stacks(&self.inspection, state.actors, |actor| {
+        let stacks = listing::group_stacks(&self.inspection, state.actors, |actor| {
             marks.get(&(index, actor)).map_or(&[], Vec::as_slice)
         });
 
@@ -298,9 +298,9 @@ fn find_missing_parties(nodes: &[InspectedNode<'_>]) -> Vec<MissingParties> {
         let siblings = by_executable
             .entry(&node.sampled.sample.executable.path)
             .or_default();
-        siblings.push((node.present_state(), &node.inspection.spawned));
+        siblings.push((node.present_state(), &node.inspection.count_by_kind));
     }
-    missing::of(by_executable.values().map(Vec::as_slice))
+    missing::find_missing_parties(by_executable.values().map(Vec::as_slice))
 }
 
 /// Whether the earlier heap copies reveal more about the unanswered requests than the present state
@@ -340,7 +340,7 @@ fn mark_past_requests(
     past_hang: &mut HangEvidence,
     present_hang: &HangEvidence,
     age: Duration,
-    past: &Past,
+    past: &PastState,
 ) {
     for request in &mut past_hang.requests {
         let still_exists = present_hang
@@ -376,7 +376,10 @@ fn mark_past_cycles(past_hang: &mut HangEvidence, present_hang: &HangEvidence, a
 }
 
 /// Returns the connections of this process that lead to these nodes.
-fn connections_to_nodes(nodes: &[NodeState<'_>], clients: Clients<'_>) -> Vec<ObservedConnection> {
+fn connections_to_nodes(
+    nodes: &[NodeState<'_>],
+    clients: TestConnections<'_>,
+) -> Vec<ObservedConnection> {
     clients
         .connections
         .iter()
@@ -386,12 +389,12 @@ fn connections_to_nodes(nodes: &[NodeState<'_>], clients: Clients<'_>) -> Vec<Ob
 
 /// Returns `None` if none of the nodes serves the connection.
 fn describe_connection(
-    connection: &Tracked,
+    connection: &TrackedConnection,
     nodes: &[NodeState<'_>],
-    clients: Clients<'_>,
+    clients: TestConnections<'_>,
 ) -> Option<ObservedConnection> {
     let endpoint = connection.endpoint;
-    let server_index = requests::server(nodes.iter().map(|node| node.sockets), endpoint)?;
+    let server_index = requests::find_server(nodes.iter().map(|node| node.sockets), endpoint)?;
     let unanswered_since = clients
         .last_request(connection, server_index, None)
         .and_then(|request| request.unanswered_since());

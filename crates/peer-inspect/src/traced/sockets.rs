@@ -29,7 +29,7 @@ impl Endpoint {
     }
 
     /// Returns the other end of the connection.
-    pub(super) fn other(self) -> Self {
+    pub(super) fn other_end(self) -> Self {
         Self {
             local: self.remote,
             remote: self.local,
@@ -70,13 +70,13 @@ pub(super) struct Sockets {
 }
 
 impl Sockets {
-    pub(super) fn of(pid: u32) -> Self {
-        Self::of_all(&[pid]).remove(&pid).unwrap_or_default()
+    pub(super) fn read(pid: u32) -> Self {
+        Self::read_all(&[pid]).remove(&pid).unwrap_or_default()
     }
 
     /// Returns the sockets of several processes. The kernel's TCP table is slow to read, so it is
     /// read only once per network namespace.
-    pub(super) fn of_all(pids: &[u32]) -> HashMap<u32, Self> {
+    pub(super) fn read_all(pids: &[u32]) -> HashMap<u32, Self> {
         let mut tables = HashMap::new();
         let mut by_pid = HashMap::new();
         for &pid in pids {
@@ -117,7 +117,7 @@ impl Sockets {
 
         for row in rows.filter(|row| row.inode == NO_INODE) {
             let socket = Socket::from_row(row);
-            if sockets.listener(socket.endpoint.local).is_some() {
+            if sockets.listener_for(socket.endpoint.local).is_some() {
                 sockets.unaccepted.push(socket);
             }
         }
@@ -127,11 +127,12 @@ impl Sockets {
     /// Returns whether the process has this endpoint as the server side of a connection.
     pub(super) fn serves(&self, endpoint: Endpoint) -> bool {
         let mut sockets = self.open.values().chain(&self.unaccepted);
-        self.listener(endpoint.local).is_some() && sockets.any(|socket| socket.endpoint == endpoint)
+        self.listener_for(endpoint.local).is_some()
+            && sockets.any(|socket| socket.endpoint == endpoint)
     }
 
     /// Returns the process's listener for connections to this address.
-    pub(super) fn listener(&self, address: SocketAddr) -> Option<Endpoint> {
+    pub(super) fn listener_for(&self, address: SocketAddr) -> Option<Endpoint> {
         let accepts = |local: SocketAddr| {
             local.port() == address.port()
                 && (local.ip().is_unspecified() || local.ip() == address.ip())
@@ -160,20 +161,20 @@ mod tests {
         client.write_all(b"get").unwrap();
         server.peek(&mut [0]).unwrap();
 
-        let sockets = Sockets::of(std::process::id());
+        let sockets = Sockets::read(std::process::id());
         let [client, server, queued] = [&client, &server, &queued]
             .map(|stream| sockets.open[&u64::try_from(stream.as_raw_fd()).unwrap()]);
         assert_eq!(client.endpoint.remote, listener.local_addr().unwrap());
         assert_eq!(
             (server.endpoint, server.has_unread_data),
-            (client.endpoint.other(), true)
+            (client.endpoint.other_end(), true)
         );
-        assert!(!client.has_unread_data && sockets.listener(server.endpoint.local).is_some());
+        assert!(!client.has_unread_data && sockets.listener_for(server.endpoint.local).is_some());
         assert!(
             sockets
                 .unaccepted
                 .iter()
-                .any(|socket| socket.endpoint == queued.endpoint.other())
+                .any(|socket| socket.endpoint == queued.endpoint.other_end())
         );
     }
 

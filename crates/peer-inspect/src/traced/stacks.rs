@@ -43,13 +43,13 @@ impl Stacks {
     /// A node cannot be sampled directly if it has no pid, or if the kernel refuses to trace it. In
     /// that case, `ask` is called with the node's name, and should ask the node to copy its own
     /// stacks. The node is left out if `ask` returns `None`.
-    pub fn of(
+    pub fn sample(
         nodes: Vec<(NodeId, Option<u32>)>,
         ask: impl Fn(&str) -> Option<ProcessStackCopy>,
     ) -> Self {
         let pids: Vec<Option<u32>> = nodes.iter().map(|(_, pid)| *pid).collect();
         let local_pids: Vec<u32> = pids.iter().flatten().copied().collect();
-        let unchanged = unanswered::unchanged(&local_pids);
+        let unchanged = unanswered::read_unchanged_threads(&local_pids);
         let traced_samples = sample::sample_all(&pids);
 
         let mut sampled = Vec::new();
@@ -77,7 +77,7 @@ impl Stacks {
         budget: InspectionBudget,
         functions: &RemoteFunctionPaths,
     ) {
-        let period = connections::period(since, failed_at);
+        let period = connections::period_before_failure(since, failed_at);
         let scan_time = match budget {
             InspectionBudget::Full => FULL_TASK_SCAN_TIME,
             InspectionBudget::Short => SHORT_TASK_SCAN_TIME,
@@ -127,7 +127,7 @@ impl Stacks {
     }
 
     /// Returns the directory in which the program of a node was compiled, if that is known.
-    pub fn root(&self, node: &str) -> Option<&'static str> {
+    pub fn build_directory(&self, node: &str) -> Option<&'static str> {
         let mut nodes = self.0.nodes.iter();
         let sampled = nodes.find(|sampled| *sampled.id.name == *node)?;
         let (module, _) = module::executable(&sampled.sample)?;
@@ -167,5 +167,5 @@ fn running_function<'a>(
         .in_flight
         .iter()
         .any(|call| call.node == node && call.function == function);
-    (is_in_flight || thread.is_in_own("node::")).then_some(function)
+    (is_in_flight || thread.is_in_own_module("node::")).then_some(function)
 }

@@ -86,7 +86,7 @@ impl Symbolizer {
         if self.scope == LineScope::UserCode && is_idle(&calls) {
             return Thread {
                 tid: thread.tid,
-                calls,
+                physical_frames: calls,
                 ..Thread::default()
             };
         }
@@ -99,7 +99,7 @@ impl Symbolizer {
                 && function.is_user_code()
                 && let Some(call) = calls.iter_mut().find(|call| is_same_frame(call, raw_frame))
             {
-                call.users_line = function.location.as_ref().map(|location| location.line);
+                call.user_line = function.location.as_ref().map(|location| location.line);
             }
             frames.extend(source_frames);
         }
@@ -109,9 +109,9 @@ impl Symbolizer {
             frames,
             stack_pointer: thread.start,
             is_guessed: stack.is_guessed,
-            calls,
+            physical_frames: calls,
             futex: thread.registers.futex,
-            words: split_into_words(&thread.stack),
+            stack_words: split_into_words(&thread.stack),
         }
     }
 
@@ -131,7 +131,7 @@ impl Symbolizer {
             start: symbol.start.wrapping_add(loaded.base),
             address,
             start_in_file: symbol.start,
-            users_line: None,
+            user_line: None,
             registers: [frame.stack_pointer, frame.frame_pointer],
         })
     }

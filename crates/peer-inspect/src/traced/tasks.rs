@@ -88,8 +88,8 @@ pub(super) struct TaskTypes {
 
 impl TaskTypes {
     /// `root` is the directory in which the executable was compiled.
-    pub(super) fn of(symbols: &Symbols, units: &'static Units, root: &'static str) -> Self {
-        let tokio_functions = Vec::from_iter(symbols.paths(Some(tokio::CRATE)));
+    pub(super) fn new(symbols: &Symbols, units: &'static Units, root: &'static str) -> Self {
+        let tokio_functions = Vec::from_iter(symbols.mangled_paths(Some(tokio::CRATE)));
 
         let mut types = Types::new(DebugInfo::new(units));
         let missing_functions = recognition::missing_functions(&tokio_functions);
@@ -205,14 +205,14 @@ impl TaskSample {
 }
 
 /// Reads the tasks of one process.
-pub(super) struct Tasks<'a> {
+pub(super) struct TaskReader<'a> {
     pub(super) types: &'a Mutex<TaskTypes>,
     pub(super) memory: &'a Memory,
     /// The executable's address range in the process, starting at its load base.
     pub(super) image: Range<u64>,
 }
 
-impl<'a> Tasks<'a> {
+impl<'a> TaskReader<'a> {
     /// Returns a reader for a copy of the same process's memory.
     pub(super) fn with_memory(&self, memory: &'a Memory) -> Self {
         Self {
@@ -307,9 +307,9 @@ impl<'a> Tasks<'a> {
     }
 
     /// Returns the future that a thread is running in `block_on`.
-    pub(super) fn blocked_on(&self, thread: &Thread) -> Option<Task> {
+    pub(super) fn find_block_on_future(&self, thread: &Thread) -> Option<Task> {
         let pinned = thread
-            .calls
+            .physical_frames
             .iter()
             .filter(|call| call.function.contains("::block_on"))
             .find_map(|call| self.find_variable(call, "Pin<&mut "))?;
@@ -319,7 +319,7 @@ impl<'a> Tasks<'a> {
     }
 
     /// Returns the future behind the pointer to a trait object that is stored at `address`.
-    pub(super) fn boxed(&self, address: u64) -> Option<Task> {
+    pub(super) fn find_boxed_future(&self, address: u64) -> Option<Task> {
         let future = self.read_word(address);
         let vtable = self.read_word(address + POINTER_SIZE);
 
@@ -348,8 +348,8 @@ impl<'a> Tasks<'a> {
     pub(super) fn read_holdings(&self, thread: &Thread) -> Vec<Holding> {
         let types = &mut *self.types.lock();
         let mut holdings = Vec::new();
-        for call in &thread.calls {
-            if call.users_line.is_some() && self.image.contains(&call.address) {
+        for call in &thread.physical_frames {
+            if call.user_line.is_some() && self.image.contains(&call.address) {
                 self.add_holdings_of_frame(types, call, &mut holdings);
             }
         }
@@ -384,7 +384,7 @@ impl<'a> Tasks<'a> {
             for holding in walk.read_holdings(plan, address) {
                 // Keep a socket even if a call may have consumed it. A stale socket is harmless,
                 // because its closed descriptor matches no connection.
-                let is_socket = matches!(holding, Holding::Sure(Resource::Socket(_)));
+                let is_socket = matches!(holding, Holding::Certain(Resource::Socket(_)));
                 let is_still_held = match variable.usage {
                     VariableUse::Kept => true,
                     VariableUse::Called => survives_calls || is_socket,
@@ -393,7 +393,7 @@ impl<'a> Tasks<'a> {
 
                 if is_still_held {
                     holdings.push(holding);
-                } else if let Some(doubtful) = holding.doubted() {
+                } else if let Some(doubtful) = holding.into_doubtful() {
                     holdings.push(doubtful);
                 }
             }
@@ -404,7 +404,7 @@ impl<'a> Tasks<'a> {
     pub(super) fn read(&self, task: Task) -> TaskSample {
         let mut memory = self.memory.reader();
         let state = match task.state_offset {
-            Some(offset) => memory.word(task.address + offset),
+            Some(offset) => memory.read_word(task.address + offset),
             // A future outside a task has none of the flags.
             None => Some(0),
         };
@@ -424,11 +424,11 @@ impl<'a> Tasks<'a> {
             // Record that the task holds its own address, because an actor that awaits the task's
             // `JoinHandle` waits for that address.
             let own_address = Resource::Memory(task.address);
-            branch.holds.push(Holding::Sure(own_address));
+            branch.holds.push(Holding::Certain(own_address));
 
             branch.runs_closure = plans.runs_closure(plan);
             let is_remote_call = branch.runs_closure || plans.runs_remote_function(plan);
-            branch.spawned = if is_remote_call { 0 } else { task.kind() };
+            branch.spawn_id = if is_remote_call { 0 } else { task.kind() };
         }
 
         TaskSample {
@@ -439,7 +439,7 @@ impl<'a> Tasks<'a> {
     }
 
     fn read_word(&self, address: u64) -> Option<u64> {
-        self.memory.reader().word(address)
+        self.memory.reader().read_word(address)
     }
 
     /// Converts an address in the process to the address in the executable file.

@@ -20,11 +20,11 @@ pub(super) struct Thread {
     pub(super) frames: Vec<StackFrame>,
     /// The frames of the functions that were not inlined, innermost first. An idle thread has only
     /// these, and no `frames`.
-    pub(super) calls: Vec<PhysicalFrame>,
+    pub(super) physical_frames: Vec<PhysicalFrame>,
     /// The futex address of the lock or event that the thread waits for.
     pub(super) futex: Option<u64>,
     /// The contents of the thread's stack, as 64-bit words.
-    pub(super) words: Vec<u64>,
+    pub(super) stack_words: Vec<u64>,
     /// The address of the first element of `words`.
     pub(super) stack_pointer: u64,
     /// Whether the frame pointer is a guess. The innermost frames may then include a call that has
@@ -43,7 +43,7 @@ pub(super) struct PhysicalFrame {
     /// The address of the function in its file.
     pub(super) start_in_file: u64,
     /// The current source line, if the function is user code.
-    pub(super) users_line: Option<u32>,
+    pub(super) user_line: Option<u32>,
     /// The stack pointer and the frame pointer.
     pub(super) registers: [u64; 2],
 }
@@ -65,23 +65,25 @@ impl Thread {
 
     /// Returns whether any function on the thread's stack has a path that contains this text.
     pub(super) fn is_in(&self, path: &str) -> bool {
-        self.calls.iter().any(|call| call.function.contains(path))
+        self.physical_frames
+            .iter()
+            .any(|call| call.function.contains(path))
     }
 
     /// Whether the thread's stack contains a function from the given module of this library.
-    pub(super) fn is_in_own(&self, module: &str) -> bool {
-        self.calls
+    pub(super) fn is_in_own_module(&self, module: &str) -> bool {
+        self.physical_frames
             .iter()
             .any(|call| own_code::mentions(&call.function, module))
     }
 
     /// Whether the thread runs a closure that the origin has sent.
     pub(super) fn runs_closure(&self) -> bool {
-        self.is_in_own(own_code::CLOSURE_MODULE)
+        self.is_in_own_module(own_code::CLOSURE_MODULE)
     }
 
     /// Converts the thread to an actor. Returns `None` if the thread runs no user code.
-    pub(super) fn actor(&self) -> Option<Actor> {
+    pub(super) fn to_actor(&self) -> Option<Actor> {
         let innermost_user_frame = self.frames.iter().position(StackFrame::is_user_code)?;
         let (library_frames, outer_frames) = self.frames.split_at(innermost_user_frame);
 
@@ -111,14 +113,17 @@ impl Thread {
             waits: wait.into_iter().collect(),
             is_in_runtime,
             runs_closure,
-            spawned,
+            spawn_id: spawned,
             ..Actor::default()
         })
     }
 
     /// Returns the address that the outermost function of user code has in its file.
     fn outermost_user_function(&self) -> Option<u64> {
-        let outermost = self.calls.iter().rfind(|call| call.users_line.is_some())?;
+        let outermost = self
+            .physical_frames
+            .iter()
+            .rfind(|call| call.user_line.is_some())?;
         Some(outermost.start_in_file)
     }
 
@@ -126,7 +131,7 @@ impl Thread {
     /// thread has not reached user code yet, or if it is polling the future of `block_on`, which
     /// can be read only between two polls.
     pub(super) fn hides_its_work(&self) -> bool {
-        match self.actor() {
+        match self.to_actor() {
             Some(actor) => self.is_in("::block_on") && !actor.is_in_block_on(),
             None => !self.is_in(tokio::RUNTIME_MODULE),
         }
@@ -135,14 +140,18 @@ impl Thread {
     /// Returns the part of the stack that belongs to the library code that the user code called, as
     /// 64-bit words.
     pub(super) fn words_of_callee(&self) -> &[u64] {
-        let Some(caller) = self.calls.iter().find(|call| call.users_line.is_some()) else {
+        let Some(caller) = self
+            .physical_frames
+            .iter()
+            .find(|call| call.user_line.is_some())
+        else {
             return &[];
         };
 
         let [caller_stack_pointer, _] = caller.registers;
         let byte_count = caller_stack_pointer.saturating_sub(self.stack_pointer);
         let word_count = byte_count as usize / size_of::<u64>();
-        &self.words[..self.words.len().min(word_count)]
+        &self.stack_words[..self.stack_words.len().min(word_count)]
     }
 
     /// Infers what the thread waits for from `callee`, the function that the user code called.
@@ -235,7 +244,7 @@ mod tests {
     fn thread(functions: &[&str]) -> Thread {
         Thread {
             frames: functions.iter().copied().map(stack_frame).collect(),
-            calls: functions.iter().copied().map(physical_frame).collect(),
+            physical_frames: functions.iter().copied().map(physical_frame).collect(),
             ..Thread::default()
         }
     }
@@ -255,7 +264,7 @@ mod tests {
             start: 0,
             address: 0,
             start_in_file: 0,
-            users_line: None,
+            user_line: None,
             registers: [0; 2],
         }
     }

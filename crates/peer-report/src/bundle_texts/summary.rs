@@ -11,23 +11,23 @@ use peer_base::text::sanitize;
 
 use super::node_facts;
 use super::timeline::FORMAT_VERSION;
-use crate::cause::first_cause::{Class, Finding};
-use crate::cause::node_facts::Message;
+use crate::cause::first_cause::{CauseClass, Finding};
+use crate::cause::node_facts::LogMessage;
 use crate::cause::ranking::Diagnosis;
-use crate::facts::description::Description;
-use crate::facts::files::{Core, Excerpt, FileEntry};
-use crate::foreign::log_groups::Sorted;
-use crate::json::object::Object;
+use crate::facts::description::PeerDescription;
+use crate::facts::files::{CoreFile, FileEntry, SourceExcerpt};
+use crate::foreign::log_groups::LineClass;
+use crate::json::object::JsonObject;
 use crate::json::result_json::{self, path_text};
 use crate::problem::Problem;
 use crate::render::cause::render_context;
 use crate::render::findings;
-use crate::render::result::{EarlierAttempt, Rendered};
+use crate::render::result::{EarlierAttempt, RenderedReport};
 use crate::render::short_names::without_host;
 use crate::report::Attempt;
 
 /// What a summary says about the run of its attempt.
-pub struct Run {
+pub struct RunFacts {
     pub executable: String,
     /// Whether the test gets another attempt.
     pub is_retried: bool,
@@ -37,13 +37,13 @@ pub struct Run {
 /// Renders the file. `line_classes` has an entry for each line of the attempt's output.
 /// `text_files` names the bundle's `.txt` files.
 pub(super) fn render_summary(
-    result: &Rendered<'_>,
-    line_classes: &[Sorted],
-    run: &Run,
+    result: &RenderedReport<'_>,
+    line_classes: &[LineClass],
+    run: &RunFacts,
     text_files: Vec<String>,
 ) -> String {
     let report = result.report;
-    let attempt = result.last;
+    let attempt = result.last_attempt;
     let details = &result.details;
     let facts = &attempt.bundle;
 
@@ -65,14 +65,14 @@ pub(super) fn render_summary(
         .map(|(history, periods)| workload_json(history, periods))
         .collect();
 
-    Object::default()
+    JsonObject::default()
         .with("version", FORMAT_VERSION)
         .with("name", report.name.as_str())
         .with("executable", run.executable.as_str())
         .with("verdict", result_json::verdict_name(&report.verdict))
         .with("started", started)
         .with("exec_time", attempt.took.as_secs_f64())
-        .with("failed_at", facts.seen_at.as_secs_f64())
+        .with("failed_at", facts.snapshot_at.as_secs_f64())
         .with("attempt", report.attempt)
         .with("retried", run.is_retried)
         .with_some("nextest_attempt", run.nextest_attempt)
@@ -86,7 +86,10 @@ pub(super) fn render_summary(
         .with_some("rerun_note", facts.rerun_note.as_deref())
         .with("comments", comments)
         .with("barriers", &*details.barriers)
-        .with_all("earlier", result.earlier.iter().map(earlier_attempt_json))
+        .with_all(
+            "earlier",
+            result.earlier_attempts.iter().map(earlier_attempt_json),
+        )
         .with_all("counterexample", violation.rows.iter().map(operation_json))
         .with_nonempty("violation", sanitized(&violation.headline))
         .with_nonempty("cycle", cycle)
@@ -98,11 +101,11 @@ pub(super) fn render_summary(
         .with_some("directory", attempt.directory.as_deref().map(path_text))
         .with_all("files", facts.files.iter().map(file_json))
         .with_all("cores", facts.cores.iter().map(core_json))
-        .line()
+        .to_line()
 }
 
-fn nodes_json<'a>(result: &Rendered<'a>, line_classes: &[Sorted]) -> Vec<Object<'a>> {
-    let attempt = result.last;
+fn nodes_json<'a>(result: &RenderedReport<'a>, line_classes: &[LineClass]) -> Vec<JsonObject<'a>> {
+    let attempt = result.last_attempt;
     let short_names = result.details.short_names();
 
     let mut objects = Vec::new();
@@ -114,8 +117,8 @@ fn nodes_json<'a>(result: &Rendered<'a>, line_classes: &[Sorted]) -> Vec<Object<
             .with_nonempty("crash_details", sanitized(&node.crash_details));
         object = add_stacks(object, find_stacks(node, attempt));
 
-        let messages = Message::all(&attempt.output, line_classes, |line| {
-            line.node == without_host(&node.node) && line.at <= attempt.bundle.seen_at
+        let messages = LogMessage::find_all(&attempt.output, line_classes, |line| {
+            line.node == without_host(&node.node) && line.at <= attempt.bundle.snapshot_at
         });
         object = node_facts::add_errors(object, &messages);
         if let Some(limits) = &node.limits {
@@ -127,7 +130,7 @@ fn nodes_json<'a>(result: &Rendered<'a>, line_classes: &[Sorted]) -> Vec<Object<
 }
 
 /// Returns the stacks of a node that still runs, or that was sampled because its stop hung.
-fn find_stacks<'a>(node: &Description, attempt: &'a Attempt) -> Option<&'a NodeStacks> {
+fn find_stacks<'a>(node: &PeerDescription, attempt: &'a Attempt) -> Option<&'a NodeStacks> {
     if !node.is_running && !node.has_hung {
         return None;
     }
@@ -137,7 +140,7 @@ fn find_stacks<'a>(node: &Description, attempt: &'a Attempt) -> Option<&'a NodeS
 }
 
 /// Adds a node's stacks and the notes about them to its JSON object. Both lists are always written.
-fn add_stacks<'a>(node: Object<'a>, stacks: Option<&'a NodeStacks>) -> Object<'a> {
+fn add_stacks<'a>(node: JsonObject<'a>, stacks: Option<&'a NodeStacks>) -> JsonObject<'a> {
     let groups = stacks.iter().flat_map(|stacks| &stacks.stacks);
     let notes = stacks.map(NodeStacks::all_notes).unwrap_or_default();
     node.with_flag("not_rust", stacks.is_some_and(|stacks| !stacks.is_rust))
@@ -146,31 +149,31 @@ fn add_stacks<'a>(node: Object<'a>, stacks: Option<&'a NodeStacks>) -> Object<'a
 }
 
 /// Describes the findings, or else the facts about the nodes.
-fn first_cause_json<'a>(diagnosis: &'a Diagnosis, attempt: &Attempt) -> Option<Object<'a>> {
+fn first_cause_json<'a>(diagnosis: &'a Diagnosis, attempt: &Attempt) -> Option<JsonObject<'a>> {
     let Some(cause) = &diagnosis.cause else {
         return unknown_cause_json(diagnosis, attempt);
     };
 
     let class = match cause.class() {
-        Class::Proof => "proof",
-        Class::Path => "path",
-        Class::Unknown => "unknown",
+        CauseClass::Proof => "proof",
+        CauseClass::Path => "path",
+        CauseClass::Unknown => "unknown",
     };
-    let summary =
-        findings::render_in_one_line(cause).map(|line| sanitized(&attempt.labels.apply(&line)));
+    let summary = findings::render_in_one_line(cause)
+        .map(|line| sanitized(&attempt.labels.replace_names(&line)));
     let time = cause
-        .before()
-        .map(|before| attempt.bundle.seen_at.saturating_sub(before));
+        .time_before_failure()
+        .map(|before| attempt.bundle.snapshot_at.saturating_sub(before));
 
-    let sites = cause.head().map(Finding::sites).unwrap_or_default();
+    let sites = cause.main_finding().map(Finding::sites).unwrap_or_default();
     let first_location = sites.first().map(|(_, location)| location.to_string());
     let site_objects = sites.iter().map(|&(node, location)| {
-        Object::default()
+        JsonObject::default()
             .with("node", &*node.name)
             .with("location", location.to_string())
     });
 
-    let object = Object::default()
+    let object = JsonObject::default()
         .with("text", first_cause_text(diagnosis, attempt))
         .with("class", class)
         .with_some("summary", summary)
@@ -183,14 +186,14 @@ fn first_cause_json<'a>(diagnosis: &'a Diagnosis, attempt: &Attempt) -> Option<O
 
 /// Describes the facts about the nodes in place of a cause. Returns `None` if the failure states
 /// its own cause, or if the facts show no trouble.
-fn unknown_cause_json<'a>(diagnosis: &Diagnosis, attempt: &Attempt) -> Option<Object<'a>> {
-    let is_explained = attempt.evidence.as_ref()?.symptom.is_explained;
-    let has_trouble = diagnosis.missing.is_some() || diagnosis.facts.has_trouble();
+fn unknown_cause_json<'a>(diagnosis: &Diagnosis, attempt: &Attempt) -> Option<JsonObject<'a>> {
+    let is_explained = attempt.evidence.as_ref()?.symptom.states_own_cause;
+    let has_trouble = diagnosis.missing_parties.is_some() || diagnosis.facts.has_trouble();
     if is_explained || !has_trouble {
         return None;
     }
 
-    let object = Object::default()
+    let object = JsonObject::default()
         .with("text", first_cause_text(diagnosis, attempt))
         .with("class", "unknown")
         .with_all("sites", std::iter::empty());
@@ -200,21 +203,21 @@ fn unknown_cause_json<'a>(diagnosis: &Diagnosis, attempt: &Attempt) -> Option<Ob
 /// Renders the proofs, or else all that follows the failure.
 fn first_cause_text(diagnosis: &Diagnosis, attempt: &Attempt) -> String {
     let text = match diagnosis.proven_cause() {
-        Some(cause) => findings::block(cause),
+        Some(cause) => findings::render_first_cause(cause),
         None => render_context(diagnosis).join("\n"),
     };
-    sanitized(&attempt.labels.apply(&text))
+    sanitized(&attempt.labels.replace_names(&text))
 }
 
-fn earlier_attempt_json<'a>(earlier: &EarlierAttempt<'_>) -> Object<'a> {
+fn earlier_attempt_json<'a>(earlier: &EarlierAttempt<'_>) -> JsonObject<'a> {
     let page = earlier.attempt.bundle.page.as_deref();
-    Object::default()
+    JsonObject::default()
         .with("headline", sanitized(&earlier.headline))
         .with_some("bundle", page.and_then(result_json::relative_bundle_path))
 }
 
-fn operation_json(operation: &OperationSpan) -> Object<'_> {
-    Object::default()
+fn operation_json(operation: &OperationSpan) -> JsonObject<'_> {
+    JsonObject::default()
         .with("kind", operation.kind.name())
         .with("at", operation.begin.as_secs_f64())
         .with("took", (operation.end - operation.begin).as_secs_f64())
@@ -224,22 +227,22 @@ fn operation_json(operation: &OperationSpan) -> Object<'_> {
         .with_some("label", operation.label.as_deref())
 }
 
-fn dependency_json(dependency: &TransactionDependency) -> Object<'_> {
-    Object::default()
+fn dependency_json(dependency: &TransactionDependency) -> JsonObject<'_> {
+    JsonObject::default()
         .with("from", dependency.from.as_str())
         .with("to", dependency.to.as_str())
         .with("kind", dependency.kind)
         .with("text", sanitized(&dependency.text))
 }
 
-fn workload_json<'a>(history: &'a str, periods: &[WorkloadPeriod]) -> Object<'a> {
-    Object::default()
+fn workload_json<'a>(history: &'a str, periods: &[WorkloadPeriod]) -> JsonObject<'a> {
+    JsonObject::default()
         .with("history", history)
         .with_all("periods", periods.iter().map(period_json))
 }
 
-fn period_json<'a>(period: &WorkloadPeriod) -> Object<'a> {
-    Object::default()
+fn period_json<'a>(period: &WorkloadPeriod) -> JsonObject<'a> {
+    JsonObject::default()
         .with("at", period.at.as_secs_f64())
         .with("took", period.took.as_secs_f64())
         .with("ok", period.ok)
@@ -249,39 +252,39 @@ fn period_json<'a>(period: &WorkloadPeriod) -> Object<'a> {
         .with_some("slowest", period.slowest.map(|time| time.as_secs_f64()))
 }
 
-fn stack_json(stack: &StackGroup) -> Object<'_> {
+fn stack_json(stack: &StackGroup) -> JsonObject<'_> {
     let evidence: Vec<String> = stack.evidence.iter().map(ToString::to_string).collect();
-    Object::default()
+    JsonObject::default()
         .with("kind", stack.kind)
         .with("count", stack.count)
         .with("evidence", evidence)
         .with_all("frames", stack.frames.iter().map(frame_json))
 }
 
-fn frame_json(frame: &StackFrame) -> Object<'_> {
-    Object::default()
+fn frame_json(frame: &StackFrame) -> JsonObject<'_> {
+    JsonObject::default()
         .with("function", frame.function.as_str())
         .with_some("location", frame.location.as_ref().map(Location::to_string))
 }
 
-fn excerpt_json(excerpt: &Excerpt) -> Object<'_> {
-    Object::default()
+fn excerpt_json(excerpt: &SourceExcerpt) -> JsonObject<'_> {
+    JsonObject::default()
         .with("location", excerpt.location.to_string())
         .with("line", excerpt.location.line)
         .with("first_line", excerpt.first_line)
         .with("text", excerpt.text.as_str())
 }
 
-fn file_json(file: &FileEntry) -> Object<'_> {
-    Object::default()
+fn file_json(file: &FileEntry) -> JsonObject<'_> {
+    JsonObject::default()
         .with("source", path_text(&file.source))
         .with("bytes", file.bytes)
         .with_some("path", file.path.as_deref())
         .with_some("note", file.note.as_deref())
 }
 
-fn core_json(core: &Core) -> Object<'_> {
-    Object::default()
+fn core_json(core: &CoreFile) -> JsonObject<'_> {
+    JsonObject::default()
         .with("node", core.node.as_str())
         .with_some("source", core.path.as_deref().map(path_text))
         .with_some("command", core.command.as_deref().ok())

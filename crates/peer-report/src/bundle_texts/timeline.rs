@@ -10,16 +10,16 @@ use peer_base::util::sort;
 use serde::{Serialize, Serializer};
 
 use crate::cause::first_cause::Finding;
-use crate::facts::description::Description;
+use crate::facts::description::PeerDescription;
 use crate::facts::labels::Labels;
 use crate::facts::line::{Line, LineKind};
 use crate::facts::timeline::{ActivityKind, BandSpan, TestActivity};
-use crate::foreign::log_groups::Sorted;
-use crate::foreign::log_lines::{Level, Logged, structured};
+use crate::foreign::log_groups::LineClass;
+use crate::foreign::log_lines::{LogLevel, ParsedLine, parse_structured};
 use crate::foreign::places;
 use crate::json::object::to_json_line;
-use crate::render::phrases::seconds;
-use crate::render::result::Rendered;
+use crate::render::phrases::format_seconds;
+use crate::render::result::RenderedReport;
 use crate::render::short_names::without_host;
 
 /// The format version of `summary.json` and `timeline.jsonl`. Adding fields or event kinds does not
@@ -58,7 +58,7 @@ impl Event<'_> {
     /// Creates an event that belongs to the test itself, not to a node.
     fn new(at: Duration, kind: &'static str, text: impl AsRef<str>) -> Self {
         let text = text.as_ref();
-        let message = structured(text)
+        let message = parse_structured(text)
             .map(|(level, message)| sanitize::text(&format!("{level} {message}")).into_owned());
         Self {
             version: FORMAT_VERSION,
@@ -77,10 +77,10 @@ impl Event<'_> {
         }
     }
 
-    fn with_level(self, level: Level) -> Self {
+    fn with_level(self, level: LogLevel) -> Self {
         Self {
-            error: level == Level::Error,
-            warning: level == Level::Warning,
+            error: level == LogLevel::Error,
+            warning: level == LogLevel::Warning,
             ..self
         }
     }
@@ -91,8 +91,8 @@ fn serialize_as_seconds<S: Serializer>(time: &Duration, serializer: S) -> Result
 }
 
 /// Renders the file. `line_classes` has an entry for each line of the attempt's output.
-pub(super) fn render_timeline(result: &Rendered<'_>, line_classes: &[Sorted]) -> String {
-    let attempt = result.last;
+pub(super) fn render_timeline(result: &RenderedReport<'_>, line_classes: &[LineClass]) -> String {
+    let attempt = result.last_attempt;
 
     // The sort is stable, so this is the order of events that have the same time.
     let mut events = Vec::new();
@@ -103,11 +103,11 @@ pub(super) fn render_timeline(result: &Rendered<'_>, line_classes: &[Sorted]) ->
         events.extend(band_events(band));
     }
     events.extend(output_events(result, line_classes));
-    for activity in &attempt.bundle.test {
+    for activity in &attempt.bundle.test_activities {
         events.push(test_event(activity, &attempt.labels));
     }
     events.push(Event::new(
-        attempt.bundle.seen_at,
+        attempt.bundle.snapshot_at,
         "failure",
         &result.headline,
     ));
@@ -117,7 +117,7 @@ pub(super) fn render_timeline(result: &Rendered<'_>, line_classes: &[Sorted]) ->
 }
 
 /// Returns the events for a peer's activities.
-fn node_events(node: &Description) -> Vec<Event<'_>> {
+fn node_events(node: &PeerDescription) -> Vec<Event<'_>> {
     // A peer that was restarted has several ends. Its crash is the last of them.
     let last_end = node
         .activities
@@ -177,7 +177,7 @@ fn band_events(band: &BandSpan) -> Vec<Event<'_>> {
 }
 
 /// Returns the events for the console output that fits into the bundle.
-fn output_events<'a>(result: &Rendered<'a>, line_classes: &[Sorted]) -> Vec<Event<'a>> {
+fn output_events<'a>(result: &RenderedReport<'a>, line_classes: &[LineClass]) -> Vec<Event<'a>> {
     let mut events = Vec::new();
     if let Some(note) = result.details.omitted_lines_note() {
         events.push(Event::new(Duration::ZERO, "note", note));
@@ -185,14 +185,14 @@ fn output_events<'a>(result: &Rendered<'a>, line_classes: &[Sorted]) -> Vec<Even
 
     let reported_panics = reported_panic_locations(result);
     let kept_lines = result.details.output;
-    let omitted_count = result.last.output.len() - kept_lines.len();
+    let omitted_count = result.last_attempt.output.len() - kept_lines.len();
     for (line, class) in kept_lines.iter().zip(&line_classes[omitted_count..]) {
         events.push(line_event(line, *class, &reported_panics));
     }
     events
 }
 
-fn line_event<'a>(line: &'a Line, class: Sorted, reported_panics: &[Location]) -> Event<'a> {
+fn line_event<'a>(line: &'a Line, class: LineClass, reported_panics: &[Location]) -> Event<'a> {
     let kind = match line.kind {
         LineKind::Fault => "fault",
         _ if announces_panic_at(line, reported_panics) => "panic",
@@ -211,20 +211,20 @@ fn line_event<'a>(line: &'a Line, class: Sorted, reported_panics: &[Location]) -
 }
 
 fn announces_panic_at(line: &Line, locations: &[Location]) -> bool {
-    places::of_panic(&line.text).is_some_and(|location| locations.contains(&location))
+    places::find_panic_location(&line.text).is_some_and(|location| locations.contains(&location))
 }
 
 /// The locations of the panics that are reported as a finding, a failure or the reason for a crash.
 /// Any other panic was caught or expected.
-fn reported_panic_locations(result: &Rendered<'_>) -> Vec<Location> {
-    let attempt = result.last;
+fn reported_panic_locations(result: &RenderedReport<'_>) -> Vec<Location> {
+    let attempt = result.last_attempt;
     let diagnosis = &result.diagnosis;
     let mut locations = Vec::new();
 
     let proofs = diagnosis.cause.iter().flat_map(|cause| &cause.proofs);
     for counted in proofs.chain(&diagnosis.bystanders).chain(&diagnosis.asides) {
         if matches!(counted.finding, Finding::Panic(_) | Finding::Exit(_)) {
-            for (_, location) in counted.finding.locations() {
+            for (_, location) in counted.finding.all_locations() {
                 locations.push(location.clone());
             }
         }
@@ -239,7 +239,7 @@ fn reported_panic_locations(result: &Rendered<'_>) -> Vec<Location> {
     if let Some(problem) = &attempt.problem {
         locations.extend(problem.locations());
     }
-    for (_hook, problem) in &attempt.later {
+    for (_hook, problem) in &attempt.cleanup_failures {
         locations.extend(problem.locations());
     }
     locations
@@ -249,7 +249,7 @@ fn reported_panic_locations(result: &Rendered<'_>) -> Vec<Location> {
 fn test_event<'a>(activity: &'a TestActivity, labels: &Labels) -> Event<'a> {
     match activity {
         TestActivity::Line { at, text } => {
-            Event::new(*at, "output", text).with_level(Logged::of(text).level)
+            Event::new(*at, "output", text).with_level(ParsedLine::parse(text).level)
         }
         TestActivity::Dropped { at, lines } => {
             let text = format!("[peer] the first {lines} lines of the test are left out");
@@ -269,7 +269,7 @@ fn test_event<'a>(activity: &'a TestActivity, labels: &Labels) -> Event<'a> {
                 format!("attempts {first} to {last}")
             };
             let outcome = match failure {
-                Some(reason) => format!("failed: {}", labels.apply(reason)),
+                Some(reason) => format!("failed: {}", labels.replace_names(reason)),
                 None => "succeeded".to_owned(),
             };
             let text = format!("`eventually` at {location}, {attempts} {outcome}");
@@ -288,10 +288,10 @@ fn test_event<'a>(activity: &'a TestActivity, labels: &Labels) -> Event<'a> {
                 let _ = write!(
                     text,
                     "; a request sent at {} was still waiting when it was last sampled",
-                    seconds(*sent)
+                    format_seconds(*sent)
                 );
             }
-            Event::new(*at, "connection", labels.apply(&text)).with_duration(*took)
+            Event::new(*at, "connection", labels.replace_names(&text)).with_duration(*took)
         }
     }
 }

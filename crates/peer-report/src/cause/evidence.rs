@@ -7,9 +7,9 @@ use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::node_facts::{NodeFacts, Scene};
+use super::node_facts::{FailureContext, NodeFacts};
 use crate::facts::place::Place;
-use crate::foreign::titles::Work;
+use crate::foreign::titles::SessionActivity;
 
 /// The evidence about one failed attempt.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -29,28 +29,28 @@ pub struct Evidence {
     /// The barrier whose time-out the failure reports.
     pub barrier: Option<MissedBarrier>,
     /// The source location at which the test itself was waiting when it timed out.
-    pub place: Option<Place>,
+    pub test_place: Option<Place>,
 }
 
 impl Evidence {
     /// Adds the facts about the nodes, and continues the chains of waits into the nodes' child
     /// processes.
-    pub fn add_facts(&mut self, scene: Scene<'_>) {
+    pub fn add_facts(&mut self, scene: FailureContext<'_>) {
         let sessions = scene.sessions();
         for chain in self.wait_chains_mut() {
             sessions.follow_socket(&mut chain.end);
         }
 
         // A statement that is merely running matters only if it may be holding up a request.
-        let has_timed_out_request = self.symptom.has_waited && !self.hang.requests.is_empty();
+        let has_timed_out_request = self.symptom.has_timed_out && !self.hang.requests.is_empty();
         let least_notable = if has_timed_out_request {
-            Work::Other
+            SessionActivity::Working
         } else {
-            Work::KeepsTransaction
+            SessionActivity::KeepsTransaction
         };
         self.facts = NodeFacts {
             sessions: sessions.find_notable(least_notable),
-            ..NodeFacts::of(scene)
+            ..NodeFacts::collect(scene)
         };
     }
 
@@ -77,19 +77,19 @@ impl Evidence {
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Symptom {
     /// Whether the test waited for something that did not happen in time.
-    pub has_waited: bool,
+    pub has_timed_out: bool,
     /// Whether the test was repeating a check that returned quickly each time. If so, the test was
     /// not waiting for the answer to a request.
     pub is_polling: bool,
     /// Whether the test failed at a barrier.
     pub is_barrier: bool,
     /// Whether a remote function has returned an error to the test, which may explain the failure.
-    pub is_returned: bool,
+    pub has_returned_error: bool,
     /// Whether the failure message says that a client has no connection to its server.
     pub is_lost_connection: bool,
     /// Whether the failure is itself a node's panic, crash or failed boot, and therefore already
     /// states its cause.
-    pub is_explained: bool,
+    pub states_own_cause: bool,
     /// The peers whose failed start the failure reports.
     pub failed_starts: Vec<NodeId>,
     /// The peer whose end the failure reports.
@@ -98,7 +98,7 @@ pub struct Symptom {
     /// client's time-out, although the test has not waited for anything.
     pub is_invalid_history: bool,
     /// The nodes that the failure message mentions.
-    pub nodes: Vec<NodeId>,
+    pub named_nodes: Vec<NodeId>,
 }
 
 /// A barrier that has timed out.
@@ -115,23 +115,23 @@ pub struct Exit {
     pub node: NodeId,
     /// A description of the exit that is printed after the node name, such as
     /// `went down: exit status 3`.
-    pub what: String,
+    pub description: String,
     /// The exit status or the signal.
     pub status: String,
     pub location: Option<Location>,
     /// How long before the test's failure the peer exited.
-    pub before: Duration,
+    pub time_before_failure: Duration,
     /// Whether the peer crashed. If false, it exited with status 0.
     pub is_crash: bool,
     /// Whether a panic could have caused this exit. A panic makes a process exit or abort. So this
     /// is false if a signal other than SIGABRT killed the process.
     pub may_follow_panic: bool,
-    pub relation: Relation,
+    pub relation: PeerRelation,
 }
 
 /// How a peer that went down is related to the test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Relation {
+pub enum PeerRelation {
     Linked,
     /// The peer is not linked, but it is the test's only node.
     Only,
@@ -156,18 +156,18 @@ pub struct Panic {
     pub lacks_backtrace: bool,
     pub message: String,
     /// How long before the test's failure the panic happened.
-    pub before: Duration,
+    pub time_before_failure: Duration,
     /// The exit status or the signal, if the panic terminated the node.
     pub status: Option<String>,
-    pub role: Role,
+    pub role: PanicRole,
     /// How many calls and requests the nodes are known to have answered between the panic and the
     /// failure.
-    pub replies: usize,
+    pub later_replies: usize,
 }
 
 /// How a panic is related to the other panics and the crashes of its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Role {
+pub enum PanicRole {
     /// Nothing suggests that the panic follows from another one.
     Original,
     /// The panic is about a poisoned lock or a closed channel, so an earlier panic may have caused
@@ -187,16 +187,16 @@ pub struct LostError {
     pub node: Option<NodeId>,
     pub text: String,
     /// How long before the test's failure the error happened.
-    pub before: Duration,
+    pub time_before_failure: Duration,
     /// Whether the error is certain to be lost. If false, a spawned task has received the error,
     /// and may have handled it.
-    pub is_certain: bool,
+    pub is_certainly_lost: bool,
     pub is_panic: bool,
     /// Whether other tests use the node, too, and may have caused the error.
     pub is_shared: bool,
     /// How many calls and requests the nodes are known to have answered between the error and the
     /// failure.
-    pub replies: usize,
+    pub later_replies: usize,
     /// Whether the test allows the error, or has learned of its reason in another way.
     pub is_expected: bool,
 }
@@ -215,5 +215,5 @@ pub struct Call {
     /// be a long-running server.
     pub is_awaited: bool,
     /// Whether the failure message mentions this function.
-    pub is_named: bool,
+    pub is_named_by_failure: bool,
 }

@@ -17,17 +17,17 @@ use crate::facts::place::Place;
 pub struct FirstCause {
     /// Findings that are defects regardless of what the test did. The first entry is reported as
     /// the cause.
-    pub proofs: Vec<Counted>,
+    pub proofs: Vec<MergedFinding>,
     /// Where the test, or a call or request that it made, was waiting. These findings state facts
     /// and assign no blame.
-    pub paths: Vec<Counted>,
+    pub paths: Vec<MergedFinding>,
     /// Possible causes. The list is empty if there is a proof.
-    pub candidates: Vec<Counted>,
+    pub candidates: Vec<MergedFinding>,
 }
 
 /// How sure a report is of the cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Class {
+pub enum CauseClass {
     /// There is a proof.
     Proof,
     /// There is no proof, but it is known where the test was waiting.
@@ -52,31 +52,31 @@ pub enum Finding {
     Call(Call),
     /// The node has not arrived at the barrier with this name. The call, if there is one, shows
     /// where the node is.
-    Absent(NodeId, String, Option<Call>),
+    AbsentFromBarrier(NodeId, String, Option<Call>),
     /// The test itself was waiting at this source location.
-    Test(Place),
+    TestPlace(Place),
 }
 
 /// A finding on one node, and the other nodes that have the same finding.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Counted {
+pub struct MergedFinding {
     pub finding: Finding,
-    pub others: Vec<NodeId>,
+    pub other_nodes: Vec<NodeId>,
 }
 
 impl FirstCause {
-    pub fn class(&self) -> Class {
+    pub fn class(&self) -> CauseClass {
         if !self.proofs.is_empty() {
-            Class::Proof
+            CauseClass::Proof
         } else if !self.paths.is_empty() {
-            Class::Path
+            CauseClass::Path
         } else {
-            Class::Unknown
+            CauseClass::Unknown
         }
     }
 
     /// The first proof, or else the first path.
-    pub fn head(&self) -> Option<&Finding> {
+    pub fn main_finding(&self) -> Option<&Finding> {
         let first = self.proofs.first().or(self.paths.first())?;
         Some(&first.finding)
     }
@@ -84,7 +84,7 @@ impl FirstCause {
     /// The node that the first finding blames. If that finding is a remote call, the node that runs
     /// the called function. An unanswered request blames no node.
     pub fn node(&self) -> Option<&NodeId> {
-        match self.head()? {
+        match self.main_finding()? {
             Finding::Request(_) => None,
             finding => finding.node(),
         }
@@ -92,14 +92,14 @@ impl FirstCause {
 
     /// Whether a node hangs, so that a longer time limit would not help.
     pub(crate) fn is_hang(&self) -> bool {
-        self.head()
-            .is_some_and(|finding| finding.before().is_none())
+        self.main_finding()
+            .is_some_and(|finding| finding.time_before_failure().is_none())
     }
 
     /// The time between the cause and the test's failure. `None` for an ongoing cause, such as a
     /// deadlock.
-    pub fn before(&self) -> Option<Duration> {
-        self.head()?.before()
+    pub fn time_before_failure(&self) -> Option<Duration> {
+        self.main_finding()?.time_before_failure()
     }
 }
 
@@ -111,21 +111,28 @@ impl Finding {
             Self::Exit(Exit { node, .. })
             | Self::Panic(Panic { node, .. })
             | Self::Stopped(node)
-            | Self::Absent(node, ..)
+            | Self::AbsentFromBarrier(node, ..)
             | Self::Request(UnansweredRequest { node, .. })
             | Self::Call(Call { node, .. }) => Some(node),
             Self::Cycle(_) | Self::Chain(_) => self.parties().first().map(|party| &party.node),
             Self::LostError(lost) => lost.node.as_ref(),
-            Self::Test(_) => None,
+            Self::TestPlace(_) => None,
         }
     }
 
     /// How long before the test's failure the event happened. `None` if the finding is a wait or
     /// another lasting state.
-    pub fn before(&self) -> Option<Duration> {
+    pub fn time_before_failure(&self) -> Option<Duration> {
         match self {
-            Self::Exit(Exit { before, .. }) | Self::Panic(Panic { before, .. }) => Some(*before),
-            Self::LostError(lost) => Some(lost.before),
+            Self::Exit(Exit {
+                time_before_failure: before,
+                ..
+            })
+            | Self::Panic(Panic {
+                time_before_failure: before,
+                ..
+            }) => Some(*before),
+            Self::LostError(lost) => Some(lost.time_before_failure),
             _ => None,
         }
     }
@@ -137,7 +144,7 @@ impl Finding {
             Self::Chain(chain)
             | Self::Request(UnansweredRequest { chain, .. })
             | Self::Call(Call { chain, .. })
-            | Self::Absent(.., Some(Call { chain, .. })) => &chain.parties,
+            | Self::AbsentFromBarrier(.., Some(Call { chain, .. })) => &chain.parties,
             _ => &[],
         }
     }
@@ -216,7 +223,7 @@ impl Finding {
                 None => Vec::new(),
             },
             Self::Panic(panic) => vec![(&panic.node, &panic.location)],
-            Self::Call(call) | Self::Absent(.., Some(call)) => {
+            Self::Call(call) | Self::AbsentFromBarrier(.., Some(call)) => {
                 let mut sites = Vec::new();
                 if let Some(location) = &call.place.location {
                     sites.push((&call.node, location));
@@ -234,14 +241,14 @@ impl Finding {
 
     /// All source locations that the text of the finding may show, each with its node unless it is
     /// in the test itself.
-    pub fn locations(&self) -> Vec<(Option<&NodeId>, &Location)> {
+    pub fn all_locations(&self) -> Vec<(Option<&NodeId>, &Location)> {
         let own_locations: Vec<&Location> = match self {
             Self::Exit(exit) => exit.location.iter().collect(),
             Self::Panic(panic) => panic.raised_at.iter().chain([&panic.location]).collect(),
-            Self::Call(call) | Self::Absent(.., Some(call)) => {
+            Self::Call(call) | Self::AbsentFromBarrier(.., Some(call)) => {
                 call.place.locations.iter().collect()
             }
-            Self::Test(place) => place.locations.iter().collect(),
+            Self::TestPlace(place) => place.locations.iter().collect(),
             _ => Vec::new(),
         };
 

@@ -38,16 +38,16 @@ use peer_base::diag::node_id::NodeId;
 use peer_base::util::sort;
 use serde::Serialize;
 
-pub use self::addresses::Address;
-pub use self::faults::Fault;
-pub use self::logs::{LogFact, LogFacts, Source};
-pub use self::messages::Message;
-pub use self::pressure::Pressure;
+pub use self::addresses::NodeAddress;
+pub use self::faults::FaultFact;
+pub use self::logs::{LogFact, LogFacts, LogSource};
+pub use self::messages::LogMessage;
+pub use self::pressure::ResourcePressure;
 use self::sessions::Sessions;
-pub use self::sessions::has_mark;
+pub use self::sessions::contains_mark;
 use crate::facts::files::LogFile;
 use crate::facts::line::Line;
-use crate::facts::standing::{Mishap, Port, Standing};
+use crate::facts::standing::{NodeFailure, NodeStatus, Port};
 use crate::facts::timeline::BandSpan;
 
 /// How many of the newest faults are kept.
@@ -55,8 +55,8 @@ const MAX_LISTED_FAULTS: usize = 3;
 
 /// The records of a failed attempt from which the facts about its nodes are derived.
 #[derive(Clone, Copy, Default)]
-pub struct Scene<'a> {
-    pub nodes: &'a [Standing],
+pub struct FailureContext<'a> {
+    pub nodes: &'a [NodeStatus],
     pub output: &'a [Line],
     /// A line for each exception that the runtime has recognised in `output`.
     pub exceptions: &'a [Line],
@@ -69,12 +69,12 @@ pub struct Scene<'a> {
     /// is empty if that process runs other tests, too.
     pub connections: &'a [[SocketAddr; 2]],
     /// The failure message.
-    pub message: &'a str,
+    pub failure_message: &'a str,
     /// The time of the failure, measured from the start of the attempt.
-    pub until: Duration,
+    pub failed_at: Duration,
 }
 
-impl<'a> Scene<'a> {
+impl<'a> FailureContext<'a> {
     pub(super) fn sessions(&self) -> Sessions<'a> {
         Sessions {
             nodes: self.nodes,
@@ -89,35 +89,39 @@ impl<'a> Scene<'a> {
 pub struct NodeFacts {
     /// Each kind of resource pressure, with the nodes that are under it. Pressures that have
     /// reached a limit come first.
-    pub pressures: Vec<(Pressure, Vec<NodeId>)>,
+    pub pressures: Vec<(ResourcePressure, Vec<NodeId>)>,
     /// The nodes that cannot answer, each with the reason.
-    pub absent: Vec<(NodeId, String)>,
+    pub absent_nodes: Vec<(NodeId, String)>,
     /// The declared ports on which nothing listens.
-    pub closed: Vec<(NodeId, Port)>,
+    pub closed_ports: Vec<(NodeId, Port)>,
     /// The notable database sessions. The ranking removes those to which a listed wait chain leads.
     pub sessions: Vec<ServingChild>,
     pub logs: LogFacts,
     pub log_files: Vec<LogFile>,
     /// The newest faults, oldest first.
-    pub faults: Vec<Fault>,
+    pub faults: Vec<FaultFact>,
     /// What is known not to follow the clocks. `None` if the test has changed no clock.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub escapes: Option<BTreeSet<String>>,
+    pub clock_escapes: Option<BTreeSet<String>>,
     /// The addresses of nodes in the failure message.
-    pub addresses: Vec<Address>,
+    pub addresses: Vec<NodeAddress>,
 }
 
 impl NodeFacts {
     /// Collects all facts except for the database sessions, which `Evidence::add_facts` adds.
-    pub fn of(scene: Scene<'_>) -> Self {
-        let Scene { nodes, until, .. } = scene;
+    pub fn collect(scene: FailureContext<'_>) -> Self {
+        let FailureContext {
+            nodes,
+            failed_at: until,
+            ..
+        } = scene;
 
         let mut faults = faults::find_all(nodes, scene.output, scene.bands, until);
         let newest_faults = faults.split_off(faults.len().saturating_sub(MAX_LISTED_FAULTS));
 
         // The failure itself describes a peer that did not start, with its state and its address.
         let mut undescribed_nodes = nodes.to_vec();
-        undescribed_nodes.retain(|node| node.mishap != Some(Mishap::FailedStart));
+        undescribed_nodes.retain(|node| node.failure != Some(NodeFailure::FailedStart));
         let absent = undescribed_nodes
             .iter()
             .filter_map(|node| Some((node.id.clone(), node.absence.clone()?)))
@@ -125,32 +129,32 @@ impl NodeFacts {
 
         Self {
             pressures: group_by_pressure(nodes),
-            absent,
-            closed: find_closed_ports(nodes),
+            absent_nodes: absent,
+            closed_ports: find_closed_ports(nodes),
             sessions: Vec::new(),
             logs: LogFacts::collect(scene.sessions(), scene.output, scene.exceptions, until),
             log_files: scene.log_files.to_vec(),
             faults: newest_faults,
-            escapes: find_clock_escapes(scene.bands),
-            addresses: addresses::find(scene.message, &undescribed_nodes),
+            clock_escapes: find_clock_escapes(scene.bands),
+            addresses: addresses::find(scene.failure_message, &undescribed_nodes),
         }
     }
 
     /// Whether there is more to say than what the set-up has logged and what the test has done.
     pub(crate) fn has_trouble(&self) -> bool {
         let has_clock_escapes = self
-            .escapes
+            .clock_escapes
             .as_ref()
             .is_some_and(|escapes| !escapes.is_empty());
         let has_message_after_set_up = self
             .logs
             .shown
             .iter()
-            .any(|fact| fact.source == Source::Test);
+            .any(|fact| fact.source == LogSource::Test);
 
         !self.pressures.is_empty()
-            || !self.absent.is_empty()
-            || !self.closed.is_empty()
+            || !self.absent_nodes.is_empty()
+            || !self.closed_ports.is_empty()
             || !self.sessions.is_empty()
             || has_clock_escapes
             || has_message_after_set_up
@@ -168,10 +172,10 @@ impl NodeFacts {
 
 /// Groups the nodes that are under the same pressure. Pressures that have reached a limit come
 /// first.
-fn group_by_pressure(nodes: &[Standing]) -> Vec<(Pressure, Vec<NodeId>)> {
-    let mut groups: Vec<(Pressure, Vec<NodeId>)> = Vec::new();
-    for Standing { id, limits, .. } in nodes {
-        let Some(pressure) = limits.as_ref().and_then(Pressure::from_limits) else {
+fn group_by_pressure(nodes: &[NodeStatus]) -> Vec<(ResourcePressure, Vec<NodeId>)> {
+    let mut groups: Vec<(ResourcePressure, Vec<NodeId>)> = Vec::new();
+    for NodeStatus { id, limits, .. } in nodes {
+        let Some(pressure) = limits.as_ref().and_then(ResourcePressure::from_limits) else {
             continue;
         };
         match groups.iter_mut().find(|(other, _)| *other == pressure) {
@@ -184,7 +188,7 @@ fn group_by_pressure(nodes: &[Standing]) -> Vec<(Pressure, Vec<NodeId>)> {
     groups
 }
 
-fn find_closed_ports(nodes: &[Standing]) -> Vec<(NodeId, Port)> {
+fn find_closed_ports(nodes: &[NodeStatus]) -> Vec<(NodeId, Port)> {
     let mut closed_ports = Vec::new();
     for node in nodes {
         for port in node.closed_ports() {
@@ -197,11 +201,11 @@ fn find_closed_ports(nodes: &[Standing]) -> Vec<(NodeId, Port)> {
 /// Returns what is known not to follow the clocks, or `None` if none of the `bands` has changed a
 /// clock.
 fn find_clock_escapes(bands: &[BandSpan]) -> Option<BTreeSet<String>> {
-    let has_clock_fault = bands.iter().any(|band| band.escapes.is_some());
+    let has_clock_fault = bands.iter().any(|band| band.clock_escapes.is_some());
     if !has_clock_fault {
         return None;
     }
 
-    let escape_lists = bands.iter().filter_map(|band| band.escapes.as_ref());
+    let escape_lists = bands.iter().filter_map(|band| band.clock_escapes.as_ref());
     Some(escape_lists.flatten().cloned().collect())
 }

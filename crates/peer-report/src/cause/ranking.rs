@@ -77,8 +77,8 @@ use std::mem;
 use peer_base::diag::hang::MissingParties;
 
 use self::duplicates::{are_equivalent, merge_equivalent};
-use super::evidence::{Evidence, Panic, Relation};
-use super::first_cause::{Counted, Finding, FirstCause};
+use super::evidence::{Evidence, Panic, PeerRelation};
+use super::first_cause::{Finding, FirstCause, MergedFinding};
 use super::node_facts::NodeFacts;
 
 /// The maximum number of findings of each kind that a report lists.
@@ -91,13 +91,13 @@ pub struct Diagnosis {
     pub cause: Option<FirstCause>,
     /// Spins and panics that would be proofs, but do not explain this failure. They follow the
     /// failure as facts.
-    pub bystanders: Vec<Counted>,
+    pub bystanders: Vec<MergedFinding>,
     /// Weaker findings that may be unrelated to the failure.
-    pub asides: Vec<Counted>,
+    pub asides: Vec<MergedFinding>,
     /// The facts about the nodes, which follow the failure.
     pub facts: NodeFacts,
     /// A kind of task that one of several equal nodes lacks.
-    pub missing: Option<MissingParties>,
+    pub missing_parties: Option<MissingParties>,
 }
 
 impl Diagnosis {
@@ -131,7 +131,7 @@ pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
 
     ranking.add_candidates();
     ranking.add_unlisted_events();
-    if ranking.leads_with_exit() || !symptom.has_waited {
+    if ranking.leads_with_exit() || !symptom.has_timed_out {
         ranking.demote_waits();
     }
 
@@ -141,12 +141,12 @@ pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
 /// The findings of each class, while [`rank`] moves them between the classes.
 struct Ranking<'a> {
     evidence: &'a Evidence,
-    proofs: Vec<Counted>,
-    bystanders: Vec<Counted>,
+    proofs: Vec<MergedFinding>,
+    bystanders: Vec<MergedFinding>,
     /// Equivalent paths are merged only at the end, when it is known which of them remain.
     paths: Vec<Finding>,
-    candidates: Vec<Counted>,
-    asides: Vec<Counted>,
+    candidates: Vec<MergedFinding>,
+    asides: Vec<MergedFinding>,
 }
 
 impl Ranking<'_> {
@@ -216,7 +216,7 @@ impl Ranking<'_> {
         let unlinked_exits = evidence
             .exits
             .iter()
-            .filter(|exit| exit.relation != Relation::Linked)
+            .filter(|exit| exit.relation != PeerRelation::Linked)
             .cloned()
             .map(Finding::Exit);
 
@@ -275,7 +275,7 @@ impl Ranking<'_> {
 
         // A report offers guesses only if neither a proof nor the failure itself gives the cause.
         let is_cause_unknown =
-            self.proofs.is_empty() && !symptom.is_explained && !symptom.is_invalid_history;
+            self.proofs.is_empty() && !symptom.states_own_cause && !symptom.is_invalid_history;
         let mut candidates = Vec::new();
         let mut missing = None;
         if is_cause_unknown {
@@ -293,26 +293,26 @@ impl Ranking<'_> {
             paths,
             candidates,
         };
-        let has_findings = cause.head().is_some() || !cause.candidates.is_empty();
+        let has_findings = cause.main_finding().is_some() || !cause.candidates.is_empty();
         Diagnosis {
             cause: has_findings.then_some(cause),
             bystanders: self.bystanders,
             asides: self.asides,
             facts,
-            missing,
+            missing_parties: missing,
         }
     }
 }
 
 /// Merges equivalent findings, and keeps the first [`MAX_LISTED`] of the result.
-fn merge_and_truncate(findings: Vec<Finding>) -> Vec<Counted> {
+fn merge_and_truncate(findings: Vec<Finding>) -> Vec<MergedFinding> {
     let mut merged = merge_equivalent(findings);
     merged.truncate(MAX_LISTED);
     merged
 }
 
 /// Returns the facts about the nodes that may add something to the failure and to its first proof.
-fn select_facts(evidence: &Evidence, first_proof: Option<&Counted>) -> NodeFacts {
+fn select_facts(evidence: &Evidence, first_proof: Option<&MergedFinding>) -> NodeFacts {
     let Evidence { symptom, facts, .. } = evidence;
     let is_failed_start = !symptom.failed_starts.is_empty();
 
@@ -322,7 +322,7 @@ fn select_facts(evidence: &Evidence, first_proof: Option<&Counted>) -> NodeFacts
         Some(_) => NodeFacts::default(),
         // The report shows the output around the wrong reply instead.
         None if symptom.is_invalid_history => NodeFacts::default(),
-        None if symptom.is_explained && !is_failed_start => facts.about_failed_peers(),
+        None if symptom.states_own_cause && !is_failed_start => facts.about_failed_peers(),
         None => facts.clone(),
     }
 }

@@ -11,7 +11,7 @@ use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
 use peer_base::diag::trace::{UserFrame, UserTrace};
 
-use super::evidence::{Call, Evidence, Exit, Panic, Relation, Role, Symptom};
+use super::evidence::{Call, Evidence, Exit, Panic, PanicRole, PeerRelation, Symptom};
 use crate::facts::place::Place;
 
 fn location(line: u32) -> Location {
@@ -78,17 +78,17 @@ pub(crate) fn cycle(node: &str, line: u32, way_out: Option<CycleEscape>) -> Wait
 }
 
 /// A panic that happened `seconds_before` the failure.
-pub(crate) fn panic(node: &str, line: u32, seconds_before: u64, role: Role) -> Panic {
+pub(crate) fn panic(node: &str, line: u32, seconds_before: u64, role: PanicRole) -> Panic {
     Panic {
         node: NodeId::named(node),
         location: location(line),
         raised_at: None,
         lacks_backtrace: false,
         message: String::new(),
-        before: Duration::from_secs(seconds_before),
+        time_before_failure: Duration::from_secs(seconds_before),
         status: None,
         role,
-        replies: 0,
+        later_replies: 0,
     }
 }
 
@@ -96,13 +96,13 @@ pub(crate) fn panic(node: &str, line: u32, seconds_before: u64, role: Role) -> P
 pub(crate) fn crash(node: &str, line: u32) -> Exit {
     Exit {
         node: NodeId::named(node),
-        what: format!("went down at {line}"),
+        description: format!("went down at {line}"),
         status: "SIGABRT".into(),
         location: Some(location(line)),
-        before: Duration::ZERO,
+        time_before_failure: Duration::ZERO,
         is_crash: true,
         may_follow_panic: true,
-        relation: Relation::Linked,
+        relation: PeerRelation::Linked,
     }
 }
 
@@ -126,7 +126,7 @@ pub(crate) fn wrong_value(hang: HangEvidence) -> Evidence {
 pub(crate) fn time_out(hang: HangEvidence) -> Evidence {
     Evidence {
         symptom: Symptom {
-            has_waited: true,
+            has_timed_out: true,
             ..Symptom::default()
         },
         hang,
@@ -146,13 +146,13 @@ pub(crate) fn long_poll() -> HangEvidence {
 /// A call of `get` that has timed out.
 pub(crate) fn call(node: &str, line: u32) -> Call {
     let chain = chain(node, line, PartyActivity::Waits(None));
-    let place = Place::of(&chain.parties[0].trace);
+    let place = Place::from_trace(&chain.parties[0].trace);
     Call {
         node: NodeId::named(node),
         function: "get".to_owned(),
         place,
         chain,
         is_awaited: true,
-        is_named: true,
+        is_named_by_failure: true,
     }
 }

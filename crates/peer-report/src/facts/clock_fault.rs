@@ -61,22 +61,22 @@ impl ClockFault {
 impl fmt::Display for ClockFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
-            Self::Advance(by) => write!(f, "advance_clock {}", in_one_unit(by)),
-            Self::SetBack(by) => write!(f, "set_back_clock {}", in_one_unit(by)),
-            Self::Skip(by) => write!(f, "skip_clock {}", in_one_unit(by)),
+            Self::Advance(by) => write!(f, "advance_clock {}", format_exact_duration(by)),
+            Self::SetBack(by) => write!(f, "set_back_clock {}", format_exact_duration(by)),
+            Self::Skip(by) => write!(f, "skip_clock {}", format_exact_duration(by)),
             Self::Drift(rate) => write!(f, "drift_clock {rate}"),
             Self::Strobe { by, period } => write!(
                 f,
                 "strobe_clock {} every {}",
-                in_one_unit(by),
-                in_one_unit(period)
+                format_exact_duration(by),
+                format_exact_duration(period)
             ),
         }
     }
 }
 
 /// Formats a duration exactly, in days, hours or minutes if it is a whole number of them.
-pub fn in_one_unit(duration: Duration) -> String {
+pub fn format_exact_duration(duration: Duration) -> String {
     let seconds = duration.as_secs();
     if seconds > 0 && duration.subsec_nanos() == 0 {
         for (unit_seconds, symbol) in LARGE_UNITS {
@@ -89,7 +89,7 @@ pub fn in_one_unit(duration: Duration) -> String {
 }
 
 /// Formats a duration with at most one decimal, in the largest unit that it fills.
-pub fn approximately(duration: Duration) -> String {
+pub fn format_approximate_duration(duration: Duration) -> String {
     const UNITS: [(f64, &str); 4] = [
         (SECONDS_PER_DAY as f64, "d"),
         (SECONDS_PER_HOUR as f64, "h"),
@@ -119,7 +119,7 @@ mod tests {
     fn an_approximate_duration_has_one_unit_and_one_decimal() {
         let millis = [0, 640, 998, 21_600, 400_000, 4_000_000, 172_800_000];
         assert_eq!(
-            millis.map(|millis| approximately(Duration::from_millis(millis))),
+            millis.map(|millis| format_approximate_duration(Duration::from_millis(millis))),
             ["0ms", "640ms", "1s", "21.6s", "6.7min", "1.1h", "2d"]
         );
     }

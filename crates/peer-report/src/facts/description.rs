@@ -11,7 +11,7 @@ use crate::facts::limits::Limits;
 
 /// A peer as it was when its test ended.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Description {
+pub struct PeerDescription {
     pub id: NodeId,
     /// What a report calls the peer if it has no label. Several peers may have the same nickname.
     pub nickname: String,
@@ -60,7 +60,7 @@ pub struct Description {
     pub is_foreign: bool,
 }
 
-impl Description {
+impl PeerDescription {
     /// Returns the peer's full name, preceded by its label if it has one.
     pub fn title(&self) -> String {
         match &self.id.label {
@@ -70,7 +70,7 @@ impl Description {
     }
 
     /// Returns the peer's state and what it is doing, in one line.
-    pub fn doing(&self) -> String {
+    pub fn status_line(&self) -> String {
         let mut parts = vec![self.state.clone()];
         for barrier in &self.barriers {
             parts.push(format!("at barrier {barrier}"));
@@ -89,7 +89,7 @@ impl Description {
 
     /// Returns the description without the peer's output. For a running peer, the command line is
     /// omitted too.
-    pub fn head(&self) -> String {
+    pub fn text_without_output(&self) -> String {
         let mut text = format!("{} ({}): {}\n", self.title(), self.process, self.state);
         for barrier in &self.barriers {
             text += &format!("  at barrier:   {barrier}\n");
@@ -114,9 +114,9 @@ impl Description {
     }
 }
 
-impl fmt::Display for Description {
+impl fmt::Display for PeerDescription {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.head())?;
+        f.write_str(&self.text_without_output())?;
         if self.output.is_empty() {
             return Ok(());
         }

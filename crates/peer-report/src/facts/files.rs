@@ -30,7 +30,7 @@ pub struct LogFile {
 
 /// The core file of a node that a signal killed.
 #[derive(Clone, Debug, Serialize)]
-pub struct Core {
+pub struct CoreFile {
     pub node: String,
     pub path: Option<PathBuf>,
     pub program: PathBuf,
@@ -40,7 +40,7 @@ pub struct Core {
 
 /// The source code around a location.
 #[derive(Clone, Debug, Serialize)]
-pub struct Excerpt {
+pub struct SourceExcerpt {
     pub location: Location,
     pub first_line: usize,
     pub text: String,

@@ -71,13 +71,13 @@ impl Labels {
     }
 
     /// Returns the label of the node that has this name in its scope.
-    pub fn of(&self, name: &str) -> Option<&str> {
+    pub fn get(&self, name: &str) -> Option<&str> {
         self.0.iter().find(|id| *id.name == *name)?.label.as_deref()
     }
 
     /// Replaces each node name with its label, if the name is the entire text between two
     /// backquotes.
-    pub fn apply(&self, text: &str) -> String {
+    pub fn replace_names(&self, text: &str) -> String {
         let mut parts: Vec<&str> = text.split('`').collect();
 
         // The first and the last part have a backquote on only one side.
@@ -99,10 +99,10 @@ impl Labels {
             if !is_generated_name(word) {
                 return None;
             }
-            return self.of(word);
+            return self.get(word);
         };
 
-        if let Some(label) = self.of(word) {
+        if let Some(label) = self.get(word) {
             return Some(label);
         }
 
@@ -116,7 +116,7 @@ impl Labels {
         if is_on_two_hosts || is_sentence {
             return None;
         }
-        self.of(name)
+        self.get(name)
     }
 }
 
@@ -163,11 +163,11 @@ mod tests {
         let generated = format!("kv-2-{}", std::process::id());
         let labels = labels(&["db", &generated]);
         assert_eq!(
-            labels.apply("call to `db` on node `db@h` failed"),
+            labels.replace_names("call to `db` on node `db@h` failed"),
             "call to `db` on node `nodes[0]` failed"
         );
         assert_eq!(
-            labels.apply(&format!("` `{generated}`, `{generated}@h`")),
+            labels.replace_names(&format!("` `{generated}`, `{generated}@h`")),
             "` `nodes[1]`, `nodes[1]`"
         );
         for kept in [
@@ -178,14 +178,14 @@ mod tests {
             "`dbs@h`",
             "",
         ] {
-            assert_eq!(labels.apply(kept), kept);
+            assert_eq!(labels.replace_names(kept), kept);
         }
     }
 
     #[test]
     fn a_name_that_two_hosts_have_is_not_guessed() {
         assert_eq!(
-            labels(&["db", "db@b"]).apply("`db@b`, `db@10.0.0.2`"),
+            labels(&["db", "db@b"]).replace_names("`db@b`, `db@10.0.0.2`"),
             "`nodes[1]`, `db@10.0.0.2`"
         );
     }
@@ -203,7 +203,7 @@ mod tests {
             .collect();
         labels.add_peers(&peers);
 
-        let shown = names.map(|name| labels.apply(&format!("`{name}`")).replace('`', ""));
+        let shown = names.map(|name| labels.replace_names(&format!("`{name}`")).replace('`', ""));
         assert_eq!(
             shown,
             ["nodes[0]", "api", "redis#1", "redis#2", "api", "db"]

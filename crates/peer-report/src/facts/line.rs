@@ -34,12 +34,12 @@ pub enum LineKind {
 
 impl Line {
     /// The text of a note, without its prefix.
-    pub fn note(&self) -> &str {
+    pub fn note_text(&self) -> &str {
         self.text.strip_prefix(CONSOLE_PREFIX).unwrap_or(&self.text)
     }
 
     /// The number of lines that this one stands for.
-    pub(crate) fn count(&self) -> usize {
+    pub(crate) fn represented_lines(&self) -> usize {
         match self.kind {
             LineKind::Gap(dropped_lines) => dropped_lines,
             LineKind::Output | LineKind::Note | LineKind::Fault => 1,
@@ -47,7 +47,7 @@ impl Line {
     }
 
     /// The length of the line in bytes, including the name of its node and the separator.
-    pub fn bytes(&self) -> usize {
+    pub fn printed_length(&self) -> usize {
         self.node.len() + " | ".len() + self.text.len()
     }
 }

@@ -12,7 +12,7 @@ pub struct Place {
     /// Describes the innermost line: ``at src/kv.rs:7:5 in `Mutex::lock` ``.
     pub innermost: String,
     /// `innermost`, and a further line for each caller.
-    pub path: String,
+    pub with_callers: String,
     /// The source location of the innermost line.
     pub location: Option<Location>,
     /// All source locations in `path`.
@@ -29,7 +29,7 @@ pub struct RunningFunction {
 
 impl Place {
     /// Returns the place at which a thread or a task with this trace is.
-    pub fn of(trace: &UserTrace) -> Self {
+    pub fn from_trace(trace: &UserTrace) -> Self {
         let locations = trace
             .frames
             .iter()
@@ -37,7 +37,7 @@ impl Place {
             .collect();
         Self {
             innermost: trace.format_location(),
-            path: trace.format_with_callers(),
+            with_callers: trace.format_with_callers(),
             location: trace.location().cloned(),
             locations,
         }
@@ -45,14 +45,14 @@ impl Place {
 
     /// Decodes a node's reply. Version 1 of the node protocol sends a place as text, and so do
     /// Erlang nodes.
-    pub fn of_reply(path: String) -> Self {
+    pub fn from_reply(path: String) -> Self {
         let innermost = path.lines().next().unwrap_or_default().to_owned();
-        let location = places::all(&innermost).next();
+        let location = places::find_all(&innermost).next();
         Self {
             innermost,
             location,
-            locations: places::all(&path).collect(),
-            path,
+            locations: places::find_all(&path).collect(),
+            with_callers: path,
         }
     }
 }

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 /// The environment variable that names the file with a fault schedule.
-pub const NEMESIS: &str = "PEER_NEMESIS";
+pub const NEMESIS_VARIABLE: &str = "PEER_NEMESIS";
 
 /// The parts of the command that replays a saved schedule or crash state.
 #[derive(Clone, Debug, serde::Serialize)]
@@ -40,7 +40,7 @@ impl Replay {
 
     /// Returns the replay instructions that the report prints. `bundle` is the directory of the
     /// bundle.
-    pub fn text(&self, bundle: &Path) -> String {
+    pub fn instructions(&self, bundle: &Path) -> String {
         let path = bundle.join(self.file).display().to_string();
         let quoted_path = shlex::try_quote(&path).unwrap_or_default();
 

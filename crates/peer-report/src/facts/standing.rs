@@ -15,10 +15,10 @@ use super::process::Process;
 
 /// The status of a node when its test failed.
 #[derive(Clone, Debug)]
-pub struct Standing {
+pub struct NodeStatus {
     pub id: NodeId,
     /// A text that is equal for nodes that run the same program.
-    pub role: String,
+    pub program_key: String,
     /// Whether other tests may have used the node at the same time.
     pub is_shared: bool,
     /// When the node was first ready for this test.
@@ -27,19 +27,19 @@ pub struct Standing {
     pub processes: Vec<Process>,
     /// Why the node cannot answer, such as `paused`. `None` if it runs, or if it is a tool.
     pub absence: Option<String>,
-    pub mishap: Option<Mishap>,
+    pub failure: Option<NodeFailure>,
     pub ip: Option<IpAddr>,
     /// The ports that the node's options declare.
     pub ports: Vec<Port>,
     /// `None` if the node does not run on this machine.
     pub limits: Option<Limits>,
     /// When the test asked the node to stop.
-    pub stops: Vec<Duration>,
+    pub stop_times: Vec<Duration>,
 }
 
 /// What has gone wrong with a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Mishap {
+pub enum NodeFailure {
     /// The node's start has failed, and the test's failure is about that.
     FailedStart,
     /// The node has gone down unexpectedly, or the test's failure is that it is down.
@@ -54,21 +54,21 @@ pub struct Port {
     pub name: Option<String>,
 }
 
-impl Standing {
+impl NodeStatus {
     /// Returns the status of a node of which only the name is known.
-    pub fn of(id: NodeId) -> Self {
+    pub fn new(id: NodeId) -> Self {
         Self {
-            role: id.name.to_string(),
+            program_key: id.name.to_string(),
             id,
             is_shared: false,
             ready_at: Duration::ZERO,
             processes: Vec::new(),
             absence: None,
-            mishap: None,
+            failure: None,
             ip: None,
             ports: Vec::new(),
             limits: None,
-            stops: Vec::new(),
+            stop_times: Vec::new(),
         }
     }
 

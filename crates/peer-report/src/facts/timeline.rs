@@ -89,5 +89,5 @@ pub struct BandSpan {
     /// For a change of clocks, descriptions of what is known not to follow the changed clocks.
     /// `None` for any other fault.
     #[serde(skip)]
-    pub escapes: Option<Vec<String>>,
+    pub clock_escapes: Option<Vec<String>>,
 }

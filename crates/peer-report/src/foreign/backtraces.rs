@@ -31,7 +31,7 @@ const MAX_INDENTATION: usize = 40;
 
 /// Shortens the backtraces in the output of one process, or in one message, line by line.
 #[derive(Default)]
-pub struct Cutter {
+pub struct BacktraceShortener {
     /// The lowest number that the next frame can have. `None` before the first heading.
     next_frame_number: Option<u32>,
     heading_indentation: usize,
@@ -41,9 +41,9 @@ pub struct Cutter {
     user_frames: usize,
 }
 
-impl Cutter {
+impl BacktraceShortener {
     /// Returns what remains of the next line, or `None` if the line is omitted.
-    pub fn cut(&mut self, line: &str) -> Option<String> {
+    pub fn shorten_line(&mut self, line: &str) -> Option<String> {
         let text = line.trim();
         let previous_function = self.previous_function.take();
 
@@ -119,11 +119,11 @@ pub(crate) fn indentation(line: &str) -> usize {
 }
 
 /// Shortens all backtraces in `text`.
-pub fn cut(text: &str) -> String {
-    let mut cutter = Cutter::default();
+pub fn shorten(text: &str) -> String {
+    let mut cutter = BacktraceShortener::default();
     let mut kept_lines = Vec::new();
     for line in text.lines() {
-        if let Some(kept) = cutter.cut(line) {
+        if let Some(kept) = cutter.shorten_line(line) {
             kept_lines.push(kept);
         }
     }
@@ -141,7 +141,7 @@ mod tests {
                     at ./src/store.rs:80:5\nINFO tick\n  2: _start\n  1: no disk";
         let kept = "Caused by:\n  0: no file\nStack backtrace:\n  \
                     at src/store.rs:80:5 (`Store::open`)\nINFO tick\n  1: no disk";
-        assert_eq!(cut(text), kept);
+        assert_eq!(shorten(text), kept);
     }
 
     #[test]
@@ -150,7 +150,9 @@ mod tests {
             .map(|number| format!("\n{number}: kv::walk\n at src/kv.rs:1:2"))
             .collect();
         assert_eq!(
-            cut(&format!("stack backtrace:{frames}")).lines().count(),
+            shorten(&format!("stack backtrace:{frames}"))
+                .lines()
+                .count(),
             1 + MAX_KEPT_FRAMES
         );
     }

@@ -5,7 +5,7 @@ use peer_base::text::truncate;
 
 mod causes;
 
-pub use causes::{is_consequence, is_lost_connection, is_poisoned_lock, mentions};
+pub use causes::{is_consequence_of_panic, is_lost_connection, is_poisoned_lock, mentions};
 
 /// The phrases with which clients report a time-out. A socket time-out appears as `EAGAIN`.
 const TIMEOUT_PHRASES: [&str; 15] = [

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use peer_base::text::truncate;
 
 use super::log_groups;
-use super::log_lines::{Level, Logged, structured};
+use super::log_lines::{LogLevel, ParsedLine, parse_structured};
 
 /// A message with more bytes keeps only its beginning and its end.
 const MAX_MESSAGE_BYTES: usize = 200;
@@ -14,16 +14,16 @@ const MAX_MESSAGES_PER_FILE: usize = 3;
 
 /// Returns the message of a line, followed by its fields if it is structured.
 pub(crate) fn message_with_fields(line: &str) -> String {
-    match structured(line) {
+    match parse_structured(line) {
         Some((_level, text)) => shorten(text),
-        None => shorten(Logged::of(line).message),
+        None => shorten(ParsedLine::parse(line).message),
     }
 }
 
 /// Returns the last distinct warnings and errors in the text of a log, oldest first.
 pub fn last_messages(log: &str) -> Vec<String> {
     let lines: Vec<&str> = log.lines().collect();
-    let classes = log_groups::sort(lines.iter().copied());
+    let classes = log_groups::classify(lines.iter().copied());
 
     let mut quoted_groups = HashSet::new();
     let mut messages = Vec::new();
@@ -32,7 +32,7 @@ pub fn last_messages(log: &str) -> Vec<String> {
             break;
         }
 
-        let is_message = class.level > Level::Info && !class.is_heading;
+        let is_message = class.level > LogLevel::Info && !class.is_heading;
         if is_message && !quoted_groups.contains(&class.group) {
             quoted_groups.insert(class.group);
             messages.push(message_with_fields(line));

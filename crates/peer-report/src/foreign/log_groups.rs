@@ -23,7 +23,7 @@
 
 use std::collections::HashMap;
 
-use super::log_lines::{Level, Logged, MAX_EXAMINED_BYTES, pattern};
+use super::log_lines::{LogLevel, MAX_EXAMINED_BYTES, ParsedLine, message_pattern};
 
 /// Patterns are similar if at most one in this many words differs.
 const WORDS_PER_DIFFERENCE: usize = 4;
@@ -34,9 +34,9 @@ const MAX_COMPARISONS: usize = 16;
 
 /// The level and the group of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Sorted {
-    pub level: Level,
-    /// See [`Logged::is_heading`].
+pub struct LineClass {
+    pub level: LogLevel,
+    /// See [`ParsedLine::is_heading`].
     pub is_heading: bool,
     /// A number that is equal for the lines of one group.
     pub group: usize,
@@ -45,13 +45,13 @@ pub struct Sorted {
 /// The level of a message, and its words without numbers and ids.
 #[derive(PartialEq, Eq, Hash)]
 struct Pattern {
-    level: Level,
+    level: LogLevel,
     /// The words, separated by single spaces.
     words: String,
 }
 
 /// Returns the level and the group of each line.
-pub fn sort<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<Sorted> {
+pub fn classify<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<LineClass> {
     classify_with_min_variants(lines, DEFAULT_MIN_VARIANTS)
 }
 
@@ -59,7 +59,7 @@ pub fn sort<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<Sorted> {
 pub(crate) fn classify_with_min_variants<'a>(
     lines: impl Iterator<Item = &'a str>,
     min_variants: usize,
-) -> Vec<Sorted> {
+) -> Vec<LineClass> {
     let mut classifier = Classifier::default();
     let mut classes = Vec::new();
     for line in lines {
@@ -80,27 +80,27 @@ struct Classifier {
     group_by_pattern: HashMap<Pattern, usize>,
     /// Parsing is slow in the unoptimized build of a test, so it is done once for all lines that
     /// differ only in their numbers. The keys are the results of [`mask_numbers`].
-    class_by_masked_line: HashMap<Vec<u8>, Sorted>,
+    class_by_masked_line: HashMap<Vec<u8>, LineClass>,
     /// A buffer that is reused for each line.
     masked_line: Vec<u8>,
 }
 
 impl Classifier {
-    fn classify(&mut self, line: &str) -> Sorted {
+    fn classify(&mut self, line: &str) -> LineClass {
         mask_numbers(line, &mut self.masked_line);
         if let Some(class) = self.class_by_masked_line.get(&self.masked_line) {
             return *class;
         }
 
-        let parsed = Logged::of(line);
+        let parsed = ParsedLine::parse(line);
         let pattern = Pattern {
             level: parsed.level,
-            words: pattern(&parsed.message),
+            words: message_pattern(&parsed.message),
         };
         let next_group = self.group_by_pattern.len();
         let group = *self.group_by_pattern.entry(pattern).or_insert(next_group);
 
-        let class = Sorted {
+        let class = LineClass {
             level: parsed.level,
             is_heading: parsed.is_heading,
             group,
@@ -240,7 +240,7 @@ mod tests {
     use super::*;
 
     fn groups(lines: &[&str]) -> Vec<usize> {
-        sort(lines.iter().copied())
+        classify(lines.iter().copied())
             .iter()
             .map(|line| line.group)
             .collect()
@@ -258,9 +258,9 @@ mod tests {
             [r#"{"level":30,"msg":"a"}"#, r#"{"level":50,"msg":"a"}"#],
             ["D1226 1 a.cc:7] a", "E1226 1 a.cc:7] a"],
         ] {
-            let classes = sort(pair.into_iter());
+            let classes = classify(pair.into_iter());
             let levels: Vec<_> = classes.iter().map(|class| class.level).collect();
-            assert_eq!(levels, [Level::Info, Level::Error]);
+            assert_eq!(levels, [LogLevel::Info, LogLevel::Error]);
         }
     }
 

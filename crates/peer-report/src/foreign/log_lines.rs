@@ -43,7 +43,7 @@ pub(super) const MAX_EXAMINED_BYTES: usize = 4 << 10;
 
 /// How serious a line is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Level {
+pub enum LogLevel {
     /// Any line that is neither a warning nor an error.
     Info,
     Warning,
@@ -52,8 +52,8 @@ pub enum Level {
 
 /// What a line of output says.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Logged {
-    pub level: Level,
+pub struct ParsedLine {
+    pub level: LogLevel,
     /// The line without its colours, its time and its level, and without the threads, process ids
     /// and clients that its header names. The name of a logger stays if it follows the level.
     pub message: String,
@@ -62,8 +62,8 @@ pub struct Logged {
     pub is_heading: bool,
 }
 
-impl Logged {
-    pub fn of(line: &str) -> Self {
+impl ParsedLine {
+    pub fn parse(line: &str) -> Self {
         let line = sanitize(line);
         let entry = LogEntry::parse(&line);
         let level = classify(&entry);
@@ -74,8 +74,8 @@ impl Logged {
             (message, Some(error)) => format!("{message}: {error}"),
         };
 
-        let is_heading = level > Level::Info
-            && (message.starts_with(wording::TRACEBACK) || logged_panic::logged(&line).is_some());
+        let is_heading = level > LogLevel::Info
+            && (message.starts_with(wording::TRACEBACK) || logged_panic::parse(&line).is_some());
         Self {
             level,
             message,
@@ -85,7 +85,7 @@ impl Logged {
 }
 
 /// Returns the level of a line of JSON or logfmt, and its message followed by its other fields.
-pub fn structured(line: &str) -> Option<(String, String)> {
+pub fn parse_structured(line: &str) -> Option<(String, String)> {
     let (level, mut text) = formats::flatten_structured(&sanitize(line))?;
     if line.len() > MAX_EXAMINED_BYTES {
         text.push_str(" ..");
@@ -102,7 +102,7 @@ pub fn begins_record(line: &str) -> bool {
 /// A key for grouping similar messages. It omits all words that contain a digit, such as times,
 /// addresses, ports and ids, and the names of months and weekdays, so that it is the same on any
 /// day.
-pub fn pattern(message: &str) -> String {
+pub fn message_pattern(message: &str) -> String {
     let words: Vec<&str> = message
         .split(|c: char| !c.is_alphanumeric() && c != '-')
         .filter(|word| !word.is_empty())
@@ -113,31 +113,31 @@ pub fn pattern(message: &str) -> String {
 }
 
 /// Decides how serious a line is, by the rules in the documentation of this module.
-fn classify(entry: &LogEntry<'_>) -> Level {
+fn classify(entry: &LogEntry<'_>) -> LogLevel {
     let message = entry.message;
     let Some(written_level) = entry.level else {
         return if wording::is_error(message) {
-            Level::Error
+            LogLevel::Error
         } else {
-            Level::Info
+            LogLevel::Info
         };
     };
 
     match written_level {
-        WrittenLevel::Error => Level::Error,
+        WrittenLevel::Error => LogLevel::Error,
         WrittenLevel::ErrorOrWarning => {
             if wording::is_redis_greeting(message) {
-                Level::Info
+                LogLevel::Info
             } else if wording::is_error(message) || is_grave(entry) {
-                Level::Error
+                LogLevel::Error
             } else {
-                Level::Warning
+                LogLevel::Warning
             }
         }
-        WrittenLevel::Warning | WrittenLevel::WarningOrInfo if is_grave(entry) => Level::Error,
-        WrittenLevel::Warning => Level::Warning,
-        WrittenLevel::WarningOrInfo if wording::is_error(message) => Level::Warning,
-        WrittenLevel::WarningOrInfo | WrittenLevel::Info => Level::Info,
+        WrittenLevel::Warning | WrittenLevel::WarningOrInfo if is_grave(entry) => LogLevel::Error,
+        WrittenLevel::Warning => LogLevel::Warning,
+        WrittenLevel::WarningOrInfo if wording::is_error(message) => LogLevel::Warning,
+        WrittenLevel::WarningOrInfo | WrittenLevel::Info => LogLevel::Info,
     }
 }
 

@@ -17,7 +17,7 @@ use peer_base::text::truncate;
 use serde::{Deserialize, Serialize};
 
 use super::log_groups::mask_numbers;
-use super::log_lines::{Level, Logged, pattern};
+use super::log_lines::{LogLevel, ParsedLine, message_pattern};
 
 /// The constants of the hash function FNV-1a. Unlike the standard library's, its results are the
 /// same in every build.
@@ -41,11 +41,11 @@ const MESSAGE_COST_FACTOR: usize = 3;
 
 /// A hash of the level and the words of a message, without the words that contain a digit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Shape(pub u64);
+pub struct MessageShape(pub u64);
 
-impl Shape {
-    pub(crate) fn new(level: Level, message: &str) -> Self {
-        let words = pattern(truncate::prefix(message, HASHED_BYTES));
+impl MessageShape {
+    pub(crate) fn new(level: LogLevel, message: &str) -> Self {
+        let words = message_pattern(truncate::prefix(message, HASHED_BYTES));
         let mut hash = FNV_OFFSET_BASIS;
         for byte in std::iter::once(level as u8).chain(words.bytes()) {
             hash = (hash ^ u64::from(byte)).wrapping_mul(FNV_PRIME);
@@ -54,14 +54,14 @@ impl Shape {
     }
 
     /// The shape of the line that states an exception.
-    pub fn of_exception(line: &str) -> Self {
-        Self::new(Level::Error, &Logged::of(line).message)
+    pub fn from_exception(line: &str) -> Self {
+        Self::new(LogLevel::Error, &ParsedLine::parse(line).message)
     }
 }
 
 /// Returns the shapes of the warnings and errors among `lines`, which begin with the newest. Every
 /// passing test calls this, so it stops after a fixed amount of work.
-pub fn in_newest_lines<'a>(lines: impl Iterator<Item = &'a str>) -> BTreeSet<Shape> {
+pub fn find_in_newest_lines<'a>(lines: impl Iterator<Item = &'a str>) -> BTreeSet<MessageShape> {
     let mut shapes = BTreeSet::new();
     let mut parsed_lines = HashSet::new();
     let mut budget = MAX_PARSED_BYTES;
@@ -81,9 +81,9 @@ pub fn in_newest_lines<'a>(lines: impl Iterator<Item = &'a str>) -> BTreeSet<Sha
         }
 
         let mut cost = line.len() + LINE_COST_BYTES;
-        let logged = Logged::of(line);
-        if logged.level > Level::Info {
-            shapes.insert(Shape::new(logged.level, &logged.message));
+        let logged = ParsedLine::parse(line);
+        if logged.level > LogLevel::Info {
+            shapes.insert(MessageShape::new(logged.level, &logged.message));
             cost *= MESSAGE_COST_FACTOR;
         }
         let Some(left) = budget.checked_sub(cost) else {
@@ -98,8 +98,8 @@ pub fn in_newest_lines<'a>(lines: impl Iterator<Item = &'a str>) -> BTreeSet<Sha
 mod tests {
     use super::*;
 
-    fn shapes(lines: &[&str]) -> BTreeSet<Shape> {
-        in_newest_lines(lines.iter().copied())
+    fn shapes(lines: &[&str]) -> BTreeSet<MessageShape> {
+        find_in_newest_lines(lines.iter().copied())
     }
 
     #[test]
@@ -119,7 +119,7 @@ mod tests {
     #[test]
     fn a_cut_exception_has_the_shape_of_its_line() {
         let line = format!("KeyError: {}", "a long key ".repeat(60));
-        let cut = Shape::of_exception(&line[..300]);
+        let cut = MessageShape::from_exception(&line[..300]);
         assert_eq!(shapes(&[&line]), BTreeSet::from([cut]));
     }
 
@@ -127,11 +127,14 @@ mod tests {
     fn repeated_lines_leave_room_for_older_warnings() {
         let requests: Vec<_> = (0..300).map(|n| format!("INFO served {n}")).collect();
         let lines = requests.iter().map(String::as_str).chain(["WARN no TLS"]);
-        assert_eq!(in_newest_lines(lines), shapes(&["WARN no TLS"]));
+        assert_eq!(find_in_newest_lines(lines), shapes(&["WARN no TLS"]));
     }
 
     #[test]
     fn endless_output_is_not_read_to_its_end() {
-        assert_eq!(in_newest_lines(std::iter::repeat("WARN again")).len(), 1);
+        assert_eq!(
+            find_in_newest_lines(std::iter::repeat("WARN again")).len(),
+            1
+        );
     }
 }

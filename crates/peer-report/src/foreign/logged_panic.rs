@@ -13,11 +13,11 @@
 use crate::foreign::fields::{find_field, until_closing_quote};
 
 /// The end of the first line that `color-eyre` and `color-backtrace` print for a panic.
-pub const COLOR_EYRE: &str = "panicked (crashed).";
+pub const COLOR_EYRE_HEADING_END: &str = "panicked (crashed).";
 
 /// Extracts the source location of a panic from `line`, which must have no colour codes. Also
 /// returns the message, unless that is in the next line.
-pub fn logged(line: &str) -> Option<(String, Option<&str>)> {
+pub fn parse(line: &str) -> Option<(String, Option<&str>)> {
     if let Some(file) = find_field(line, "panic.file") {
         let line_number = find_field(line, "panic.line")?;
         // Without a field of its own, the message is the text before the fields.

@@ -5,7 +5,7 @@ const MAX_PANIC_LINES: usize = 200;
 
 /// Extracts the source location from the first line of a panic message, as the standard library or
 /// a node prints it: `thread 'main' panicked at src/main.rs:3:5:`.
-pub fn printed_location(line: &str) -> Option<&str> {
+pub fn parse_panic_location(line: &str) -> Option<&str> {
     let (_, location) = line.strip_prefix("thread ")?.split_once(" panicked at ")?;
     let location = location.strip_suffix(':')?;
 
@@ -17,7 +17,7 @@ pub fn printed_location(line: &str) -> Option<&str> {
 
 /// Finds the line in a node's output that announces the panic at `location`, and returns the lines
 /// after it, up to the next panic. They hold the panic message, and perhaps a backtrace.
-pub fn lines_behind<'a>(output: impl Iterator<Item = &'a str>, location: &str) -> String {
+pub fn lines_after_panic<'a>(output: impl Iterator<Item = &'a str>, location: &str) -> String {
     let lines: Vec<&str> = output
         .skip_while(|line| !line.contains(location))
         .skip(1)
@@ -38,7 +38,7 @@ mod tests {
 
     #[test]
     fn a_printed_panic_is_recognised_by_its_first_line() {
-        let location = printed_location;
+        let location = parse_panic_location;
         assert_eq!(
             location("thread 'main' panicked at src/main.rs:3:5:"),
             Some("src/main.rs:3:5")

@@ -30,7 +30,7 @@ pub fn backdate(lines: &mut [Line], since: SystemTime) {
     // lines without a timestamp.
     let mut next_time_by_node: HashMap<&str, Duration> = HashMap::new();
     for line in lines.iter_mut().rev() {
-        let waited = delay(&line.text, since + line.at).unwrap_or_default();
+        let waited = min_read_delay(&line.text, since + line.at).unwrap_or_default();
         line.at = line.at.saturating_sub(waited);
         if let Some(&next_time) = next_time_by_node.get(&*line.node) {
             line.at = line.at.min(next_time);
@@ -41,7 +41,7 @@ pub fn backdate(lines: &mut [Line], since: SystemTime) {
 
 /// Returns how long a line that begins with `DATE hh:mm:ss.fff` has at least waited to be read.
 /// Only the position within the minute is compared, so the time zone does not matter.
-pub fn delay(line: &str, read_at: SystemTime) -> Option<Duration> {
+pub fn min_read_delay(line: &str, read_at: SystemTime) -> Option<Duration> {
     // The timestamp is rounded down, so the line may have been written up to a millisecond later.
     let written_millis = parse_millis_in_minute(line)? + 1;
     let read_millis = read_at

@@ -5,7 +5,7 @@
 
 /// Returns the state of a database session: the part of its title that follows the address of the
 /// client. Returns `None` for the title of any other process.
-pub fn state(title: &str) -> Option<&str> {
+pub fn session_state(title: &str) -> Option<&str> {
     let title = title.strip_prefix("postgres: ")?;
 
     if let Some((before, state)) = title.split_once(") ")
@@ -21,18 +21,18 @@ pub fn state(title: &str) -> Option<&str> {
 
 /// What a database session is doing. The most notable kind comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Work {
+pub enum SessionActivity {
     WaitsForLock,
     /// The session is idle in an open transaction.
     KeepsTransaction,
     /// The session does anything else, such as running a statement.
-    Other,
+    Working,
     Idle,
 }
 
-impl Work {
+impl SessionActivity {
     /// Classifies the [`state`] of a session.
-    pub fn of(state: &str) -> Self {
+    pub fn from_state(state: &str) -> Self {
         if state == "idle" {
             Self::Idle
         } else if state.ends_with(" waiting") || state.contains(" waiting for ") {
@@ -40,7 +40,7 @@ impl Work {
         } else if state.starts_with("idle in transaction") {
             Self::KeepsTransaction
         } else {
-            Self::Other
+            Self::Working
         }
     }
 }
@@ -52,15 +52,15 @@ mod tests {
     #[test]
     fn the_state_follows_the_client() {
         assert_eq!(
-            state("postgres: main: me shop ::1(5000) UPDATE waiting"),
+            session_state("postgres: main: me shop ::1(5000) UPDATE waiting"),
             Some("UPDATE waiting")
         );
         assert_eq!(
-            state("postgres: me shop [local] idle in transaction (aborted)"),
+            session_state("postgres: me shop [local] idle in transaction (aborted)"),
             Some("idle in transaction (aborted)")
         );
         assert_eq!(
-            ["postgres: checkpointer", "python3 -c f(1) waiting"].map(state),
+            ["postgres: checkpointer", "python3 -c f(1) waiting"].map(session_state),
             [None; 2]
         );
     }

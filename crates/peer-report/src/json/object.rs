@@ -1,6 +1,6 @@
 //! JSON objects for `--format json`. Each object is written on one line.
 //!
-//! [`Object`] is for formats that compute most of their fields, where a derived struct would list
+//! [`JsonObject`] is for formats that compute most of their fields, where a derived struct would list
 //! each field twice.
 
 use std::borrow::Cow;
@@ -18,7 +18,7 @@ const KEYWORD_FIELDS: [&str; 5] = ["class", "event", "kind", "type", "verdict"];
 /// A JSON object whose fields keep the order in which they were added. Its texts are written with
 /// their secrets masked.
 #[derive(Default)]
-pub struct Object<'a> {
+pub struct JsonObject<'a> {
     fields: Vec<(&'static str, Value<'a>)>,
 }
 
@@ -29,8 +29,8 @@ pub enum Value<'a> {
     Float(f64),
     Bool(bool),
     Texts(Cow<'a, [String]>),
-    Object(Object<'a>),
-    Objects(Vec<Object<'a>>),
+    Object(JsonObject<'a>),
+    Objects(Vec<JsonObject<'a>>),
 }
 
 impl Value<'_> {
@@ -45,7 +45,7 @@ impl Value<'_> {
     }
 }
 
-impl<'a> Object<'a> {
+impl<'a> JsonObject<'a> {
     /// Creates an object with the two fields that begin each event in libtest's format.
     pub fn event(event_type: &'a str, event: &'a str) -> Self {
         Self::default()
@@ -88,7 +88,7 @@ impl<'a> Object<'a> {
     }
 
     /// Serializes the object as one line, with its newline.
-    pub fn line(&self) -> String {
+    pub fn to_line(&self) -> String {
         to_json_line(self)
     }
 }
@@ -109,7 +109,7 @@ pub(crate) fn to_json_line(value: &impl Serialize) -> String {
     }
 }
 
-impl Serialize for Object<'_> {
+impl Serialize for JsonObject<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(Some(self.fields.len()))?;
         for (field, value) in &self.fields {
@@ -161,6 +161,6 @@ impl_value_from! {
     bool: value => Self::Bool(value),
     &'a [String]: texts => Self::Texts(texts.into()),
     Vec<String>: texts => Self::Texts(texts.into()),
-    Object<'a>: object => Self::Object(object),
-    Vec<Object<'a>>: objects => Self::Objects(objects),
+    JsonObject<'a>: object => Self::Object(object),
+    Vec<JsonObject<'a>>: objects => Self::Objects(objects),
 }

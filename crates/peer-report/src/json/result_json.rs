@@ -2,20 +2,20 @@
 
 use std::path::Path;
 
-use super::object::Object;
-use crate::facts::description::Description;
+use super::object::JsonObject;
+use crate::facts::description::PeerDescription;
 use crate::facts::line::Line;
 use crate::render::palette::Palette;
-use crate::render::result::{EarlierAttempt, Rendered, skip_reason};
+use crate::render::result::{EarlierAttempt, RenderedReport, skip_reason};
 use crate::verdict::TestVerdict;
 
 /// The JSON object for a result.
-pub fn result<'a>(result: &'a Rendered<'_>) -> Object<'a> {
+pub fn result_json<'a>(result: &'a RenderedReport<'_>) -> JsonObject<'a> {
     let report = result.report;
-    let attempt = result.last;
+    let attempt = result.last_attempt;
     let details = &result.details;
 
-    let event_type = match report.test() {
+    let event_type = match report.declaration() {
         Some(_) => "test",
         None => "hook",
     };
@@ -23,7 +23,11 @@ pub fn result<'a>(result: &'a Rendered<'_>) -> Object<'a> {
         TestVerdict::TimedOut(_) => Some("time limit exceeded".to_owned()),
         verdict => skip_reason(verdict),
     };
-    let earlier: Vec<_> = result.earlier.iter().map(earlier_attempt_json).collect();
+    let earlier: Vec<_> = result
+        .earlier_attempts
+        .iter()
+        .map(earlier_attempt_json)
+        .collect();
     let nodes = attempt
         .nodes
         .all_with_sharing()
@@ -31,9 +35,9 @@ pub fn result<'a>(result: &'a Rendered<'_>) -> Object<'a> {
     let text_report = report
         .verdict
         .fails()
-        .then(|| result.failure(Palette::Plain));
+        .then(|| result.failure_text(Palette::Plain));
 
-    Object::event(event_type, libtest_event_name(&report.verdict))
+    JsonObject::event(event_type, libtest_event_name(&report.verdict))
         .with("name", report.name.as_str())
         .with("exec_time", attempt.took.as_secs_f64())
         .with("verdict", verdict_name(&report.verdict))
@@ -48,17 +52,17 @@ pub fn result<'a>(result: &'a Rendered<'_>) -> Object<'a> {
         .with_some("directory", attempt.directory.as_deref().map(path_text))
         .with_some("bundle", attempt.bundle.page.as_deref().map(path_text))
         .with_some("rerun", details.rerun_command)
-        .with("abandoned", !attempt.blocked.is_empty())
+        .with("abandoned", !attempt.blocked_threads.is_empty())
         .with_all("nodes", nodes)
         .with_all("output", details.lines().map(line_json))
         // `stdout` is the field in which libtest puts the text report.
         .with_some("stdout", text_report)
 }
 
-fn earlier_attempt_json<'a>(earlier: &'a EarlierAttempt<'_>) -> Object<'a> {
+fn earlier_attempt_json<'a>(earlier: &'a EarlierAttempt<'_>) -> JsonObject<'a> {
     let attempt = earlier.attempt;
     let unshown_lines = attempt.output.iter().filter(|line| !line.is_shown);
-    Object::default()
+    JsonObject::default()
         .with("verdict", verdict_name(&attempt.verdict()))
         .with("cause", earlier.cause.as_str())
         .with_some("directory", attempt.directory.as_deref().map(path_text))
@@ -68,8 +72,8 @@ fn earlier_attempt_json<'a>(earlier: &'a EarlierAttempt<'_>) -> Object<'a> {
 
 /// The JSON object for a node as it was when its test ended. `is_shared` says whether other tests
 /// use the node, too.
-pub(crate) fn node_json(node: &Description, is_shared: bool) -> Object<'_> {
-    Object::default()
+pub(crate) fn node_json(node: &PeerDescription, is_shared: bool) -> JsonObject<'_> {
+    JsonObject::default()
         .with("name", node.node.as_str())
         .with_some("label", node.id.label.as_deref())
         .with("state", node.state.as_str())
@@ -79,8 +83,8 @@ pub(crate) fn node_json(node: &Description, is_shared: bool) -> Object<'_> {
         .with("options", node.options.as_str())
 }
 
-fn line_json(line: &Line) -> Object<'_> {
-    Object::default()
+fn line_json(line: &Line) -> JsonObject<'_> {
+    JsonObject::default()
         .with("at", line.at.as_secs_f64())
         .with("node", line.node.as_str())
         .with("text", line.text.as_str())

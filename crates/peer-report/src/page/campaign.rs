@@ -3,15 +3,15 @@
 
 use std::fmt::Write;
 
-use super::html::{FILE, STYLE, escaped};
+use super::html::{FILE_NAME, STYLE, escape_html};
 use crate::campaign::{
-    Campaign, CampaignFinding, Meeting, Occurrences, REGRESSION_FILE, SHRUNK_FILE, State,
-    format_whole_seconds,
+    Campaign, CampaignFinding, CampaignState, FaultCoverage, Occurrences, REGRESSION_FILE,
+    SHRUNK_FILE, format_whole_seconds,
 };
-use crate::render::phrases::counted;
+use crate::render::phrases::count_with_noun;
 
 /// Renders the page of a campaign, which may still be running.
-pub fn of_campaign(campaign: &Campaign) -> String {
+pub fn render_campaign_page(campaign: &Campaign) -> String {
     let class = if campaign.findings.is_empty() {
         "passed"
     } else {
@@ -19,16 +19,16 @@ pub fn of_campaign(campaign: &Campaign) -> String {
     };
     let totals = format!(
         "{}, {}",
-        counted(campaign.faults, "fault"),
-        counted(campaign.operations, "operation")
+        count_with_noun(campaign.faults, "fault"),
+        count_with_noun(campaign.operations, "operation")
     );
 
     format!(
         include_str!("campaign.html"),
-        test = escaped(&campaign.test),
+        test = escape_html(&campaign.test),
         style = STYLE,
         class = class,
-        brief = campaign.brief(),
+        brief = campaign.format_counts(),
         time = describe_time(campaign),
         totals = totals,
         seed = campaign.seed,
@@ -43,9 +43,9 @@ fn describe_time(campaign: &Campaign) -> String {
     let took = format_whole_seconds(campaign.took);
     let limit = format_whole_seconds(campaign.limit);
     match campaign.state {
-        State::Running => format!("unfinished after {took} of {limit}"),
-        State::Over => took,
-        State::Stopped => format!("stopped after {took} of {limit}"),
+        CampaignState::Running => format!("unfinished after {took} of {limit}"),
+        CampaignState::Over => took,
+        CampaignState::Stopped => format!("stopped after {took} of {limit}"),
     }
 }
 
@@ -59,19 +59,19 @@ fn render_section(heading: &str, body: &str) -> String {
 
 fn render_findings(campaign: &Campaign) -> String {
     let mut html: String = campaign.findings.iter().map(render_finding).collect();
-    if campaign.unlisted > 0 {
-        let failures = counted(campaign.unlisted, "failure");
+    if campaign.unlisted_failures > 0 {
+        let failures = count_with_noun(campaign.unlisted_failures, "failure");
         let _ = writeln!(html, "<p>{failures} had further causes.");
     }
     html
 }
 
 fn render_finding(finding: &CampaignFinding) -> String {
-    let headline = escaped(&finding.headline);
-    let failures = counted(finding.count, "failure");
+    let headline = escape_html(&finding.headline);
+    let failures = count_with_noun(finding.count, "failure");
     let round = finding.round;
     let after = format_whole_seconds(finding.after);
-    let report_link = link_into_bundle(finding, FILE, "report");
+    let report_link = link_into_bundle(finding, FILE_NAME, "report");
     let shrunk = render_shrunk_schedule(finding);
     format!(
         "<div class=\"card blamed finding\"><pre class=\"failed\">{headline}</pre>\
@@ -81,13 +81,13 @@ fn render_finding(finding: &CampaignFinding) -> String {
 }
 
 fn render_shrunk_schedule(finding: &CampaignFinding) -> String {
-    match finding.settled() {
+    match finding.final_shrunk_schedule() {
         Some(shrunk) => format!(
             "<p class=\"row\"><span>{}</span>{}{}<pre>{}</pre>",
             shrunk.summary(),
             link_into_bundle(finding, SHRUNK_FILE, SHRUNK_FILE),
             link_into_bundle(finding, REGRESSION_FILE, REGRESSION_FILE),
-            escaped(&shrunk.schedule)
+            escape_html(&shrunk.schedule)
         ),
         None if finding.is_shrinking => "<p class=\"dim\">not shrunk yet".to_owned(),
         None => "<p class=\"dim\">not shrunk".to_owned(),
@@ -107,7 +107,7 @@ fn link_into_bundle(finding: &CampaignFinding, file: &str, text: &str) -> String
 fn render_warnings(campaign: &Campaign) -> String {
     let mut html = String::new();
     for (text, count) in &campaign.warnings {
-        let text = escaped(text);
+        let text = escape_html(text);
         let _ = writeln!(html, "<pre class=\"warning\">{count} × {text}</pre>");
     }
     html
@@ -120,25 +120,25 @@ fn render_event_rows(campaign: &Campaign) -> String {
 
     let mut html = String::new();
     for (event, Occurrences { count, rounds }) in events {
-        let event = escaped(event);
+        let event = escape_html(event);
         let _ = writeln!(html, "<tr><td><code>{event}</code><td>{count}<td>{rounds}");
     }
     html
 }
 
 fn render_meeting_rows(campaign: &Campaign) -> String {
-    let mut meetings: Vec<_> = campaign.meetings.iter().collect();
+    let mut meetings: Vec<_> = campaign.fault_coverage.iter().collect();
     meetings.sort_by_key(|meeting| (&meeting.event, &meeting.fault, &meeting.role));
     meetings.into_iter().map(render_meeting_row).collect()
 }
 
-fn render_meeting_row(meeting: &Meeting) -> String {
+fn render_meeting_row(meeting: &FaultCoverage) -> String {
     let class = if meeting.failed > 0 { "failed" } else { "dim" };
     format!(
         "<tr><td>{}<td>{}<td><code>{}</code><td>{}<td>{}<td class=\"{class}\">{}\n",
-        escaped(&meeting.fault),
-        escaped(&meeting.role),
-        escaped(&meeting.event),
+        escape_html(&meeting.fault),
+        escape_html(&meeting.role),
+        escape_html(&meeting.event),
         meeting.count,
         meeting.rounds,
         meeting.failed
@@ -148,16 +148,16 @@ fn render_meeting_row(meeting: &Meeting) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::Shrunk;
+    use crate::campaign::ShrunkSchedule;
 
     #[test]
     fn the_texts_of_a_test_stay_text() {
         let text = || "<script>".to_owned();
-        let shrunk = Some(Shrunk {
+        let shrunk = Some(ShrunkSchedule {
             schedule: text(),
-            ..Shrunk::default()
+            ..ShrunkSchedule::default()
         });
-        let page = of_campaign(&Campaign {
+        let page = render_campaign_page(&Campaign {
             test: text(),
             findings: vec![CampaignFinding {
                 headline: text(),
@@ -165,11 +165,11 @@ mod tests {
                 bundle: Some("/run/a-2/index.html".into()),
                 ..CampaignFinding::default()
             }],
-            meetings: vec![Meeting {
+            fault_coverage: vec![FaultCoverage {
                 fault: text(),
                 role: text(),
                 event: text(),
-                ..Meeting::default()
+                ..FaultCoverage::default()
             }],
             events: [(text(), Occurrences::default())].into(),
             warnings: vec![(text(), 1)],

@@ -17,12 +17,12 @@ use peer_base::diag::location::Location;
 use peer_base::text::truncate;
 
 use super::failure_text::FailureText;
-use super::phrases::seconds;
+use super::phrases::format_seconds;
 use super::{facts, findings, shortened};
 use crate::cause::first_cause::FirstCause;
 use crate::cause::ranking::Diagnosis;
 use crate::foreign::backtraces;
-use crate::report::{Attempt, InvalidHistory, Report, Unit};
+use crate::report::{Attempt, InvalidHistory, Report, ReportUnit};
 
 /// The maximum number of message lines that a headline includes after the first line.
 const MAX_CONTINUATION_LINES: usize = 4;
@@ -55,9 +55,15 @@ impl Cause {
         }
 
         let failure = match (&report.unit, &problem) {
-            (Unit::Test(test), problem) => FailureText::for_test(report, test, problem.as_ref()),
-            (Unit::PlainTest, Some(problem)) => FailureText::for_plain_test(&report.name, problem),
-            (Unit::Hook, Some(problem)) => FailureText::for_hook(report, &report.name, problem),
+            (ReportUnit::Test(test), problem) => {
+                FailureText::for_test(report, test, problem.as_ref())
+            }
+            (ReportUnit::PlainTest, Some(problem)) => {
+                FailureText::for_plain_test(&report.name, problem)
+            }
+            (ReportUnit::Hook, Some(problem)) => {
+                FailureText::for_hook(report, &report.name, problem)
+            }
             (_, None) => FailureText::default(),
         };
         Self {
@@ -79,7 +85,7 @@ impl Cause {
     /// Cuts the backtraces to the user's frames, and a long message to its beginning and its end.
     pub(super) fn shortened(mut self) -> Self {
         for history in &mut self.invalid_histories {
-            history.why = shortened::shorten_message(&history.why);
+            history.explanation = shortened::shorten_message(&history.explanation);
         }
 
         let failure = &mut self.failure;
@@ -94,7 +100,7 @@ impl Cause {
         if let Some(proven) = &self.proven
             && let Some(summary) = findings::render_in_one_line(proven)
         {
-            headline = format!("{summary}; {}", format_delay(proven.before()));
+            headline = format!("{summary}; {}", format_delay(proven.time_before_failure()));
         }
         headline.push_str(&self.failure.subject.replace('\n', "; "));
 
@@ -135,9 +141,9 @@ impl Cause {
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(proven) = &self.proven {
-            writeln!(f, "{}", findings::block(proven))?;
+            writeln!(f, "{}", findings::render_first_cause(proven))?;
             if findings::is_one_event(proven) {
-                f.write_str(&format_delay(proven.before()))?;
+                f.write_str(&format_delay(proven.time_before_failure()))?;
             }
         }
 
@@ -149,7 +155,11 @@ impl fmt::Display for Cause {
             write!(f, "\n  backtrace:\n{}", backtrace.trim_end())?;
         }
 
-        for InvalidHistory { file, why } in &self.invalid_histories {
+        for InvalidHistory {
+            file,
+            explanation: why,
+        } in &self.invalid_histories
+        {
             write!(
                 f,
                 "\nthe test did not get to check `{file}`, which is invalid so far:\n{}",
@@ -170,12 +180,12 @@ pub(crate) fn render_context(diagnosis: &Diagnosis) -> Vec<String> {
     if let Some(cause) = &diagnosis.cause
         && diagnosis.proven_cause().is_none()
     {
-        parts.push(findings::block(cause));
+        parts.push(findings::render_first_cause(cause));
     }
     for bystander in &diagnosis.bystanders {
         parts.push(findings::render_bystander(bystander));
     }
-    if let Some(missing) = &diagnosis.missing {
+    if let Some(missing) = &diagnosis.missing_parties {
         parts.push(findings::render_missing_parties(missing));
     }
     parts.extend(facts::render_facts(&diagnosis.facts));
@@ -186,7 +196,7 @@ pub(crate) fn render_context(diagnosis: &Diagnosis) -> Vec<String> {
 /// no `delay`.
 fn format_delay(delay: Option<Duration>) -> String {
     match delay {
-        Some(delay) => format!("{} later, ", seconds(delay)),
+        Some(delay) => format!("{} later, ", format_seconds(delay)),
         None => String::new(),
     }
 }
@@ -238,7 +248,7 @@ fn is_compared_value(line: &str) -> bool {
 /// is the line of the panic, which the subject has.
 fn shorten_backtrace(frames: &str) -> Option<String> {
     // `cut` recognizes a backtrace by its heading.
-    let with_heading = backtraces::cut(&format!("  backtrace:\n{frames}"));
+    let with_heading = backtraces::shorten(&format!("  backtrace:\n{frames}"));
     let (_heading, user_frames) = with_heading.split_once('\n')?;
     (user_frames.lines().count() > 1).then(|| user_frames.to_owned())
 }

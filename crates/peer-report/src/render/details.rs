@@ -40,7 +40,7 @@ impl<'a> Details<'a> {
         let barriers = attempt
             .barriers
             .iter()
-            .map(|barrier| attempt.labels.apply(barrier))
+            .map(|barrier| attempt.labels.replace_names(barrier))
             .collect();
         Self {
             attempt,
@@ -69,7 +69,7 @@ impl<'a> Details<'a> {
     /// The note on the lines before `output`, which do not fit into a bundle.
     pub(crate) fn omitted_lines_note(&self) -> Option<String> {
         let omitted_lines = self.attempt.output.iter().rev().skip(self.output.len());
-        let count: usize = omitted_lines.map(Line::count).sum();
+        let count: usize = omitted_lines.map(Line::represented_lines).sum();
         (count > 0).then(|| format!("[peer] the first {count} lines are left out"))
     }
 
@@ -82,8 +82,8 @@ impl<'a> Details<'a> {
 
     /// Renders all details.
     pub fn text(&self, palette: Palette) -> String {
-        let mut text = self.facts(palette);
-        text.push_str(&self.timeline(palette));
+        let mut text = self.text_before_timeline(palette);
+        text.push_str(&self.timeline_text(palette));
 
         let footer = self.render_footer();
         if !footer.is_empty() {
@@ -94,7 +94,7 @@ impl<'a> Details<'a> {
     }
 
     /// Renders the details that precede the timeline.
-    pub fn facts(&self, palette: Palette) -> String {
+    pub fn text_before_timeline(&self, palette: Palette) -> String {
         let mut text = String::new();
         for barrier in &self.barriers {
             let _ = writeln!(text, "\nat barrier: {barrier}");
@@ -152,7 +152,7 @@ impl<'a> Details<'a> {
     }
 
     /// Renders the output of all nodes, with a mark at the failure.
-    pub fn timeline(&self, palette: Palette) -> String {
+    pub fn timeline_text(&self, palette: Palette) -> String {
         if self.lines().next().is_none() {
             return String::new();
         }
@@ -205,7 +205,7 @@ impl<'a> Details<'a> {
             .lines()
             .filter(|line| self.failed_at.is_none_or(|failed_at| line.at <= failed_at))
             .filter(|line| !line.text.trim().is_empty())
-            .map(Line::count)
+            .map(Line::represented_lines)
             .sum();
         if self.is_brief() && total > shown_count {
             format!(

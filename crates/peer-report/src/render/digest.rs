@@ -25,9 +25,11 @@ use peer_base::util::sort;
 
 use super::shortened;
 use crate::facts::line::{Line, LineKind};
-use crate::foreign::backtraces::Cutter;
+use crate::foreign::backtraces::BacktraceShortener;
 use crate::foreign::log_groups;
-use crate::foreign::log_lines::{Level, Logged, begins_record, structured, without_time};
+use crate::foreign::log_lines::{
+    LogLevel, ParsedLine, begins_record, parse_structured, without_time,
+};
 
 /// How many distinct lines of output are shown.
 const MAX_DISTINCT_LINES: usize = 8;
@@ -60,11 +62,11 @@ pub(super) fn digest_period(output: &[Line], period: &RangeInclusive<Duration>) 
         .iter()
         .filter(|line| period.contains(&line.at))
         .collect();
-    let classes = log_groups::sort(period_lines.iter().map(|line| &*line.text));
+    let classes = log_groups::classify(period_lines.iter().map(|line| &*line.text));
     let warnings_and_errors = period_lines
         .iter()
         .zip(classes)
-        .filter(|(_, class)| class.level > Level::Info)
+        .filter(|(_, class)| class.level > LogLevel::Info)
         .map(|(line, _)| *line);
 
     let mut digest = last_distinct_lines(warnings_and_errors, None);
@@ -114,7 +116,7 @@ fn last_error_record<'a>(output: &'a [Line], node: &str) -> Option<Vec<&'a Line>
     lines.reverse();
 
     let last_error = lines.iter().rposition(|line| is_error(line))?;
-    if Logged::of(&lines[last_error].text).is_heading {
+    if ParsedLine::parse(&lines[last_error].text).is_heading {
         return None;
     }
 
@@ -136,13 +138,13 @@ fn last_error_record<'a>(output: &'a [Line], node: &str) -> Option<Vec<&'a Line>
 }
 
 fn is_error(line: &Line) -> bool {
-    Logged::of(&line.text).level == Level::Error
+    ParsedLine::parse(&line.text).level == LogLevel::Error
 }
 
 /// Reduces a structured log line to its level and its message, or else removes the timestamp. Then
 /// shortens the result.
 fn make_readable(text: &str) -> String {
-    match structured(text) {
+    match parse_structured(text) {
         Some((level, message)) => shortened::shorten_line(&format!("{level} {message}")),
         None => shortened::shorten_line(without_time(text)),
     }
@@ -193,11 +195,11 @@ fn lines_until_failure(mut lines: Vec<&Line>, failed_at: Option<Duration>) -> Ve
 /// Sanitizes the lines, cuts their backtraces to the user's frames, and removes empty lines.
 fn clean_up(lines: &[&Line]) -> Vec<Line> {
     // The backtraces of several nodes may be interleaved.
-    let mut cutters_by_node = HashMap::<&str, Cutter>::new();
+    let mut cutters_by_node = HashMap::<&str, BacktraceShortener>::new();
     let mut cleaned = Vec::new();
     for line in lines {
         let cutter = cutters_by_node.entry(&line.node).or_default();
-        let Some(text) = cutter.cut(&sanitize::text(&line.text)) else {
+        let Some(text) = cutter.shorten_line(&sanitize::text(&line.text)) else {
             continue;
         };
         if !text.trim().is_empty() {
@@ -214,7 +216,7 @@ fn clean_up(lines: &[&Line]) -> Vec<Line> {
 /// Takes lines from the end of `unread`, until one of them no longer fits into the digest. Returns
 /// the distinct lines, newest first.
 fn fold_from_end(unread: &mut Vec<Line>) -> Vec<FoldedLine> {
-    let classes = log_groups::sort(unread.iter().map(|line| &*line.text));
+    let classes = log_groups::classify(unread.iter().map(|line| &*line.text));
     let needs_folding = unread.len() > MAX_DISTINCT_LINES;
 
     let mut folded_lines: Vec<FoldedLine> = Vec::new();

@@ -7,14 +7,16 @@ use peer_base::diag::hang::ServingChild;
 use peer_base::diag::node_id::NodeId;
 use peer_base::text::sanitize;
 
-use super::phrases::{counted, is_or_are, join_with_and, more_nodes, seconds};
+use super::phrases::{count_with_noun, format_seconds, is_or_are, join_with_and, more_nodes};
 use super::waits;
-use crate::cause::node_facts::{Address, Fault, LogFact, NodeFacts, Pressure, Source};
+use crate::cause::node_facts::{
+    FaultFact, LogFact, LogSource, NodeAddress, NodeFacts, ResourcePressure,
+};
 use crate::facts::files::LogFile;
 use crate::facts::limits::{MemoryLimit, Usage};
 use crate::facts::standing::Port;
-use crate::foreign::log_lines::Level;
-use crate::foreign::titles::Work;
+use crate::foreign::log_lines::LogLevel;
+use crate::foreign::titles::SessionActivity;
 
 /// The maximum number of resource pressures that get their own line.
 const MAX_PRESSURES: usize = 3;
@@ -28,37 +30,37 @@ const MAX_LOG_FILES: usize = 5;
 pub(super) fn render_facts(facts: &NodeFacts) -> Vec<String> {
     let mut lines = render_pressures(&facts.pressures);
 
-    let (blocked_sessions, other_sessions): (Vec<_>, Vec<_>) = facts
-        .sessions
-        .iter()
-        .partition(|session| Work::of(&session.title) == Work::WaitsForLock);
+    let (blocked_sessions, other_sessions): (Vec<_>, Vec<_>) =
+        facts.sessions.iter().partition(|session| {
+            SessionActivity::from_state(&session.title) == SessionActivity::WaitsForLock
+        });
     lines.extend(blocked_sessions.into_iter().map(render_session));
 
     lines.extend(facts.logs.shown.iter().map(render_logged_message));
     if facts.logs.left_out > 0 {
-        let messages = counted(facts.logs.left_out, "other message");
+        let messages = count_with_noun(facts.logs.left_out, "other message");
         lines.push(format!(
             "the output has {messages} with a warning or an error"
         ));
     }
     lines.extend(render_log_files(&facts.log_files));
 
-    if !facts.absent.is_empty() {
-        lines.push(render_absent_nodes(&facts.absent));
+    if !facts.absent_nodes.is_empty() {
+        lines.push(render_absent_nodes(&facts.absent_nodes));
     }
-    if !facts.closed.is_empty() {
-        lines.push(render_closed_ports(&facts.closed));
+    if !facts.closed_ports.is_empty() {
+        lines.push(render_closed_ports(&facts.closed_ports));
     }
     lines.extend(other_sessions.into_iter().map(render_session));
 
-    if let Some(escapes) = &facts.escapes {
+    if let Some(escapes) = &facts.clock_escapes {
         lines.extend(escapes.iter().take(MAX_CLOCK_ESCAPES).cloned());
     }
     if !facts.faults.is_empty() {
         let faults: Vec<String> = facts.faults.iter().map(describe_fault).collect();
         lines.push(format!("the test's last faults: {}", faults.join("; ")));
     }
-    let has_changed_clock = facts.escapes.is_some();
+    let has_changed_clock = facts.clock_escapes.is_some();
     if has_changed_clock {
         lines.push(
             "file times stay real when a clock changes, and only a skip moves `Instant` and sleeps"
@@ -73,7 +75,7 @@ pub(super) fn render_facts(facts: &NodeFacts) -> Vec<String> {
 }
 
 /// Renders a line for each of the first pressures, and one for the nodes under all the others.
-fn render_pressures(pressures: &[(Pressure, Vec<NodeId>)]) -> Vec<String> {
+fn render_pressures(pressures: &[(ResourcePressure, Vec<NodeId>)]) -> Vec<String> {
     let mut lines = Vec::new();
     for (pressure, nodes) in pressures.iter().take(MAX_PRESSURES) {
         lines.push(render_pressure(pressure, nodes));
@@ -95,7 +97,7 @@ fn render_pressures(pressures: &[(Pressure, Vec<NodeId>)]) -> Vec<String> {
     lines
 }
 
-fn render_pressure(pressure: &Pressure, nodes: &[NodeId]) -> String {
+fn render_pressure(pressure: &ResourcePressure, nodes: &[NodeId]) -> String {
     let mut parts = Vec::new();
     if let Some(Usage { used, limit }) = pressure.descriptors {
         parts.push(format!("{used} of {limit} descriptors open"));
@@ -110,7 +112,7 @@ fn render_pressure(pressure: &Pressure, nodes: &[NodeId]) -> String {
         });
     }
     if pressure.unaccepted > 0 {
-        let connections = counted(pressure.unaccepted as usize, "connection");
+        let connections = count_with_noun(pressure.unaccepted as usize, "connection");
         parts.push(format!("{connections} that it has not accepted"));
     }
 
@@ -125,20 +127,20 @@ fn render_session(session: &ServingChild) -> String {
 
 fn render_logged_message(fact: &LogFact) -> String {
     let verb = match fact.level {
-        Level::Error => "logged",
+        LogLevel::Error => "logged",
         _ => "warned",
     };
     let mut line = format!("{} {verb}", name_first_node(&fact.nodes));
     if fact.count != 1 {
         let _ = write!(line, " {} times, last", fact.count);
     }
-    let _ = write!(line, " at {}", seconds(fact.last));
+    let _ = write!(line, " at {}", format_seconds(fact.last_at));
 
     line.push_str(match fact.source {
-        Source::FailedPeer | Source::Test => "",
-        Source::AnyTest => ", perhaps for another test",
-        Source::SetUp if fact.count == 1 => ", during the set-up",
-        Source::SetUp => ", first during the set-up",
+        LogSource::FailedPeer | LogSource::Test => "",
+        LogSource::AnyTest => ", perhaps for another test",
+        LogSource::SetUp if fact.count == 1 => ", during the set-up",
+        LogSource::SetUp => ", first during the set-up",
     });
     if fact.is_known {
         line.push_str(", also seen in passing tests");
@@ -169,7 +171,7 @@ fn render_log_files(files: &[LogFile]) -> Vec<String> {
     }
 
     if files.len() > MAX_LOG_FILES {
-        let others = counted(files.len() - MAX_LOG_FILES, "other log");
+        let others = count_with_noun(files.len() - MAX_LOG_FILES, "other log");
         lines.push(format!("and {others}"));
     }
     lines
@@ -208,8 +210,8 @@ fn render_closed_ports(closed: &[(NodeId, Port)]) -> String {
     format!("nothing listens on {}", join_with_and(&ports))
 }
 
-fn describe_fault(fault: &Fault) -> String {
-    let time = seconds(fault.at);
+fn describe_fault(fault: &FaultFact) -> String {
+    let time = format_seconds(fault.at);
     match &fault.node {
         Some(node) => format!("{node} {} at {time}", fault.text),
         None => format!("{} at {time}", fault.text),
@@ -217,7 +219,7 @@ fn describe_fault(fault: &Fault) -> String {
 }
 
 /// Says which node an address or a port number belongs to.
-fn describe_address(address: &Address) -> String {
+fn describe_address(address: &NodeAddress) -> String {
     match &address.port_name {
         Some(name) => format!("{} is {name:?} of {}", address.text, address.node),
         None => format!("{} is {}", address.text, address.node),
@@ -243,10 +245,10 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::cause::node_facts::Scene;
+    use crate::cause::node_facts::FailureContext;
     use crate::facts::limits::{Limits, Listener};
     use crate::facts::line::{Line, LineKind};
-    use crate::facts::standing::Standing;
+    use crate::facts::standing::NodeStatus;
 
     fn nodes() -> Vec<NodeId> {
         (0..8)
@@ -260,14 +262,14 @@ mod tests {
     fn facts_of_limits(limits: impl IntoIterator<Item = Limits>) -> NodeFacts {
         let mut limited_nodes = Vec::new();
         for (id, limits) in nodes().into_iter().zip(limits) {
-            limited_nodes.push(Standing {
+            limited_nodes.push(NodeStatus {
                 limits: Some(limits),
-                ..Standing::of(id)
+                ..NodeStatus::new(id)
             });
         }
-        NodeFacts::of(Scene {
+        NodeFacts::collect(FailureContext {
             nodes: &limited_nodes,
-            ..Scene::default()
+            ..FailureContext::default()
         })
     }
 
@@ -275,25 +277,25 @@ mod tests {
     type TimedLine<'a> = (u64, &'a str, &'a str);
 
     fn facts_of_output(output: &[TimedLine<'_>]) -> NodeFacts {
-        let nodes_with_one_role: Vec<Standing> = nodes()
+        let nodes_with_one_role: Vec<NodeStatus> = nodes()
             .into_iter()
-            .map(|id| Standing {
-                role: String::new(),
-                ..Standing::of(id)
+            .map(|id| NodeStatus {
+                program_key: String::new(),
+                ..NodeStatus::new(id)
             })
             .collect();
         facts_of_scene(&nodes_with_one_role, output, "")
     }
 
     /// The facts of a test that has failed with `message` after 9 seconds.
-    fn facts_of_scene(nodes: &[Standing], output: &[TimedLine<'_>], message: &str) -> NodeFacts {
+    fn facts_of_scene(nodes: &[NodeStatus], output: &[TimedLine<'_>], message: &str) -> NodeFacts {
         let output: Vec<Line> = output.iter().copied().map(make_line).collect();
-        NodeFacts::of(Scene {
+        NodeFacts::collect(FailureContext {
             nodes,
             output: &output,
-            message,
-            until: Duration::from_secs(9),
-            ..Scene::default()
+            failure_message: message,
+            failed_at: Duration::from_secs(9),
+            ..FailureContext::default()
         })
     }
 
@@ -415,7 +417,7 @@ mod tests {
             panic!("{facts:?}")
         };
         assert_eq!(
-            (&*lost.text, lost.count, lost.last.as_secs()),
+            (&*lost.text, lost.count, lost.last_at.as_secs()),
             ("lost 127.0.0.1:7000", 3, 6)
         );
         assert_eq!(lost.nodes, [1, 2, 0].map(|at| nodes()[at].clone()));
@@ -431,12 +433,12 @@ mod tests {
 
     #[test]
     fn the_state_of_the_nodes_and_the_faults_are_named() {
-        let node = |(id, number)| Standing {
+        let node = |(id, number)| NodeStatus {
             ports: vec![Port {
                 number,
                 name: Some("rpc".into()),
             }],
-            ..Standing::of(id)
+            ..NodeStatus::new(id)
         };
         let mut nodes: Vec<_> = nodes()
             .into_iter()
@@ -447,7 +449,7 @@ mod tests {
         nodes[3].limits = Some(sockets(9, 0));
         nodes[1].absence = Some("down: killed".to_owned());
         nodes[2].absence = Some("down: killed".to_owned());
-        nodes[2].stops.push(Duration::from_secs(4));
+        nodes[2].stop_times.push(Duration::from_secs(4));
 
         let output = [
             (1, "n3", "WARN slow"),
@@ -477,7 +479,7 @@ mod tests {
             .logs
             .shown
             .remove(0);
-        fact.source = Source::SetUp;
+        fact.source = LogSource::SetUp;
         fact.is_known = true;
         assert_eq!(
             render_logged_message(&fact),

@@ -3,8 +3,8 @@
 use peer_base::diag::location::Location;
 use peer_base::util::timeouts::format_duration;
 
-use crate::problem::{Crash, Problem};
-use crate::report::{Declaration, Report};
+use crate::problem::{Problem, UnnoticedCrash};
+use crate::report::{Report, TestDeclaration};
 use crate::verdict::ShouldPanic;
 
 /// The parts of the description of a failure.
@@ -39,7 +39,11 @@ impl FailureText {
 
     /// Describes the failure of a `#[peer_test]`. A test can fail without a `problem`, because it
     /// did not panic as `#[should_panic]` demands.
-    pub(super) fn for_test(report: &Report, test: &Declaration, problem: Option<&Problem>) -> Self {
+    pub(super) fn for_test(
+        report: &Report,
+        test: &TestDeclaration,
+        problem: Option<&Problem>,
+    ) -> Self {
         let mut text = match problem {
             Some(problem) => describe_test_problem(report, &test.location, problem),
             None if test.should_panic != ShouldPanic::No => {
@@ -196,7 +200,7 @@ fn describe_test_problem(report: &Report, definition: &Location, problem: &Probl
 }
 
 /// Describes the unnoticed crashes of the nodes that `hook` has started.
-fn describe_fixture_crashes(hook: &str, crashes: &[Crash]) -> FailureText {
+fn describe_fixture_crashes(hook: &str, crashes: &[UnnoticedCrash]) -> FailureText {
     let outcome = if have_all_hung(crashes) {
         "hung while stopping"
     } else {
@@ -212,7 +216,7 @@ fn describe_fixture_crashes(hook: &str, crashes: &[Crash]) -> FailureText {
     )
 }
 
-fn have_all_hung(crashes: &[Crash]) -> bool {
+fn have_all_hung(crashes: &[UnnoticedCrash]) -> bool {
     crashes.iter().all(|crash| crash.has_hung)
 }
 

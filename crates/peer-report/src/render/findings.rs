@@ -12,7 +12,7 @@ use peer_base::util::timeouts::format_tenths;
 use super::phrases::{join_with_and, more_nodes};
 use super::waits;
 use crate::cause::evidence::{Call, LostError, Panic};
-use crate::cause::first_cause::{Class, Counted, Finding, FirstCause};
+use crate::cause::first_cause::{CauseClass, Finding, FirstCause, MergedFinding};
 
 #[cfg(test)]
 mod tests;
@@ -27,7 +27,7 @@ enum EventAge {
 }
 
 /// Renders all findings of the first cause.
-pub(crate) fn block(cause: &FirstCause) -> String {
+pub(crate) fn render_first_cause(cause: &FirstCause) -> String {
     let mut parts = Vec::new();
     let proofs: Vec<&Finding> = cause.proofs.iter().map(|proof| &proof.finding).collect();
 
@@ -55,12 +55,12 @@ pub(crate) fn block(cause: &FirstCause) -> String {
 /// Whether the cause is a single exit or panic, so that the report can say how much later the test
 /// failed.
 pub(super) fn is_one_event(cause: &FirstCause) -> bool {
-    cause.before().is_some() && cause.proofs.len() == 1 && cause.paths.is_empty()
+    cause.time_before_failure().is_some() && cause.proofs.len() == 1 && cause.paths.is_empty()
 }
 
 /// Renders where a request, a call or the test was waiting. If one of the `proofs` already shows
 /// that point, its source lines are not repeated.
-fn render_path(path: &Counted, proofs: &[&Finding]) -> String {
+fn render_path(path: &MergedFinding, proofs: &[&Finding]) -> String {
     let is_in_proof = |party: &WaitParty| {
         proofs
             .iter()
@@ -82,7 +82,7 @@ fn render_candidates(cause: &FirstCause) -> Option<String> {
     // Say that the cause is unknown if there are only candidates. Also say so if the first finding
     // is an unanswered request, because a reader could mistake that request for the cause. A
     // finding that only gives the source location of a call or of the test needs no such warning.
-    let needs_warning = matches!(cause.head(), None | Some(Finding::Request(_)));
+    let needs_warning = matches!(cause.main_finding(), None | Some(Finding::Request(_)));
     if cause.candidates.is_empty() {
         return needs_warning
             .then(|| format!("{UNKNOWN_CAUSE}: a healthy server can wait like this, too"));
@@ -103,7 +103,7 @@ fn render_candidates(cause: &FirstCause) -> Option<String> {
 
 /// Renders the cause in one line. Returns `None` if there is no finding to show.
 pub(crate) fn render_in_one_line(cause: &FirstCause) -> Option<String> {
-    let first_finding = cause.head()?;
+    let first_finding = cause.main_finding()?;
     let line = match first_finding {
         Finding::Request(request) => render_request_in_one_line(request),
         Finding::Cycle(cycle) => waits::render_cycle_in_one_line(cycle),
@@ -111,10 +111,10 @@ pub(crate) fn render_in_one_line(cause: &FirstCause) -> Option<String> {
     };
 
     if let Some(proof) = cause.proofs.first()
-        && !proof.others.is_empty()
+        && !proof.other_nodes.is_empty()
     {
-        Some(format!("{line} (and {})", more_nodes(&proof.others)))
-    } else if cause.class() == Class::Path && matches!(first_finding, Finding::Request(_)) {
+        Some(format!("{line} (and {})", more_nodes(&proof.other_nodes)))
+    } else if cause.class() == CauseClass::Path && matches!(first_finding, Finding::Request(_)) {
         Some(format!("{UNKNOWN_CAUSE}; {line}"))
     } else {
         Some(line)
@@ -145,7 +145,7 @@ fn render_request_in_one_line(request: &UnansweredRequest) -> String {
 }
 
 /// Renders a finding that may be unrelated to the failure, for the report's comments.
-pub(super) fn render_aside(aside: &Counted) -> String {
+pub(super) fn render_aside(aside: &MergedFinding) -> String {
     if matches!(aside.finding, Finding::Panic(_)) {
         return render_with_other_nodes(aside, EventAge::Shown);
     }
@@ -154,44 +154,44 @@ pub(super) fn render_aside(aside: &Counted) -> String {
 }
 
 /// Renders a defect that does not explain the failure.
-pub(super) fn render_bystander(bystander: &Counted) -> String {
+pub(super) fn render_bystander(bystander: &MergedFinding) -> String {
     let mut text = render_with_other_nodes(bystander, EventAge::Shown);
     if let Finding::Panic(panic) = &bystander.finding {
         let _ = write!(
             text,
             "\n  the nodes served about {} requests or connections after that",
-            panic.replies
+            panic.later_replies
         );
     }
     format!("perhaps unrelated: {text}")
 }
 
 /// Renders a finding, without the possible holders of a lock if the `earlier` findings show them.
-fn render_after(counted: &Counted, earlier: &[&Finding], age: EventAge) -> String {
-    let without_repeats = Counted {
+fn render_after(counted: &MergedFinding, earlier: &[&Finding], age: EventAge) -> String {
+    let without_repeats = MergedFinding {
         finding: counted.finding.without_repeated_holders(earlier),
-        others: counted.others.clone(),
+        other_nodes: counted.other_nodes.clone(),
     };
     render_with_other_nodes(&without_repeats, age)
 }
 
 /// Renders a finding, and names the other nodes that have the same finding.
-fn render_with_other_nodes(counted: &Counted, age: EventAge) -> String {
+fn render_with_other_nodes(counted: &MergedFinding, age: EventAge) -> String {
     let mut text = render_finding(&counted.finding, age);
-    if !counted.others.is_empty() {
+    if !counted.other_nodes.is_empty() {
         let opening = match counted.finding {
             Finding::Request(_) => "equal requests went to",
             _ => "and",
         };
-        let count = more_nodes(&counted.others);
-        let names = join_with_and(&counted.others);
+        let count = more_nodes(&counted.other_nodes);
+        let names = join_with_and(&counted.other_nodes);
         let _ = write!(text, "\n  {opening} {count}: {names}");
     }
     text
 }
 
 fn render_finding(finding: &Finding, age: EventAge) -> String {
-    let age_suffix = match finding.before() {
+    let age_suffix = match finding.time_before_failure() {
         Some(before) if age == EventAge::Shown => {
             format!(" ({} before the failure)", format_tenths(before))
         }
@@ -199,7 +199,7 @@ fn render_finding(finding: &Finding, age: EventAge) -> String {
     };
 
     match finding {
-        Finding::Exit(exit) => format!("{} {}{age_suffix}", exit.node, exit.what),
+        Finding::Exit(exit) => format!("{} {}{age_suffix}", exit.node, exit.description),
         Finding::Panic(panic) => render_panic(panic, &age_suffix),
         Finding::LostError(error) => render_lost_error(error) + &age_suffix,
         Finding::Stopped(node) => {
@@ -209,8 +209,10 @@ fn render_finding(finding: &Finding, age: EventAge) -> String {
         Finding::Chain(chain) => waits::render_chain(chain),
         Finding::Request(request) => render_request(request),
         Finding::Call(call) => describe_call(call) + &waits::render_steps_after_first(&call.chain),
-        Finding::Absent(node, barrier, call) => render_missed_barrier(node, barrier, call.as_ref()),
-        Finding::Test(place) => format!("the test was still waiting {}", place.path),
+        Finding::AbsentFromBarrier(node, barrier, call) => {
+            render_missed_barrier(node, barrier, call.as_ref())
+        }
+        Finding::TestPlace(place) => format!("the test was still waiting {}", place.with_callers),
     }
 }
 
@@ -235,7 +237,7 @@ fn render_panic(panic: &Panic, age_suffix: &str) -> String {
 fn render_lost_error(error: &LostError) -> String {
     let text = &error.text;
     match &error.node {
-        Some(node) if error.is_certain => {
+        Some(node) if error.is_certainly_lost => {
             format!("{node} had an error that the test never received: {text}")
         }
         Some(node) => format!("{node} had an error that went to a spawned task: {text}"),
@@ -290,7 +292,7 @@ fn describe_request(request: &UnansweredRequest) -> String {
 fn describe_call(call: &Call) -> String {
     format!(
         "{} still runs `{}`, {}",
-        call.node, call.function, call.place.path
+        call.node, call.function, call.place.with_callers
     )
 }
 
@@ -302,7 +304,7 @@ fn render_missed_barrier(node: &NodeId, barrier: &str, call: Option<&Call>) -> S
             text,
             ": it still runs `{}`, {}{}",
             call.function,
-            call.place.path,
+            call.place.with_callers,
             waits::render_steps_after_first(&call.chain)
         );
     }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::phrases::seconds;
+use super::phrases::format_seconds;
 use super::shortened::ReportLength;
 use crate::facts::timeline::BandSpan;
 use crate::report::Attempt;
@@ -46,9 +46,9 @@ pub(super) fn render_lasting_faults(attempt: &Attempt, length: ReportLength) -> 
         format!("\nthe last {count} of {total} faults:\n")
     };
     for fault in listed {
-        let start = seconds(fault.at);
+        let start = format_seconds(fault.at);
         let end = if fault.is_healed {
-            seconds(end_time(fault))
+            format_seconds(end_time(fault))
         } else {
             "the end".to_owned()
         };

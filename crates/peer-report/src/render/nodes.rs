@@ -3,12 +3,12 @@
 use std::fmt::Write;
 
 use super::palette::Palette;
-use super::phrases::{counted, seconds};
+use super::phrases::count_with_noun;
 use super::short_names::{ShortNames, without_host};
 use super::shortened::ReportLength;
-use crate::facts::description::Description;
+use crate::facts::description::PeerDescription;
 use crate::facts::line::Line;
-use crate::report::Nodes;
+use crate::report::AttemptPeers;
 
 /// The maximum number of nodes that one list of a brief report names.
 const MAX_NODES_IN_BRIEF_LIST: usize = 9;
@@ -24,7 +24,7 @@ pub(super) struct NodeListRenderer<'a> {
 
 impl NodeListRenderer<'_> {
     /// Renders a list for each kind of owner that has nodes.
-    pub(super) fn render(&self, nodes: &Nodes) -> String {
+    pub(super) fn render(&self, nodes: &AttemptPeers) -> String {
         let mut text = String::new();
         self.push_list(&mut text, &nodes.own, "");
         self.push_list(&mut text, &nodes.of_groups, " of its groups");
@@ -32,11 +32,15 @@ impl NodeListRenderer<'_> {
         text
     }
 
-    fn push_list(&self, text: &mut String, nodes: &[Description], heading_suffix: &str) {
+    fn push_list(&self, text: &mut String, nodes: &[PeerDescription], heading_suffix: &str) {
         if nodes.is_empty() {
             return;
         }
-        let _ = write!(text, "\n{}{heading_suffix}:", counted(nodes.len(), "node"));
+        let _ = write!(
+            text,
+            "\n{}{heading_suffix}:",
+            count_with_noun(nodes.len(), "node")
+        );
 
         let is_brief = self.length == ReportLength::Brief;
         let fits_on_one_line = nodes.len() <= MAX_NODES_IN_BRIEF_LIST
@@ -61,7 +65,7 @@ impl NodeListRenderer<'_> {
     }
 
     /// Appends a line for each node. Of many nodes, those that only run are counted and not named.
-    fn push_brief_lines(&self, text: &mut String, nodes: &[&Description]) {
+    fn push_brief_lines(&self, text: &mut String, nodes: &[&PeerDescription]) {
         let has_room_for_all = nodes.len() <= MAX_NODES_IN_BRIEF_LIST;
         let named_nodes: Vec<_> = nodes
             .iter()
@@ -69,7 +73,7 @@ impl NodeListRenderer<'_> {
             .take(MAX_NODES_IN_BRIEF_LIST)
             .collect();
         for node in &named_nodes {
-            let _ = writeln!(text, "{}: {}", self.paint_name(node), node.doing());
+            let _ = writeln!(text, "{}: {}", self.paint_name(node), node.status_line());
         }
 
         let unnamed_count = nodes.len() - named_nodes.len();
@@ -84,7 +88,7 @@ impl NodeListRenderer<'_> {
         }
     }
 
-    fn push_full_description(&self, text: &mut String, node: &Description) {
+    fn push_full_description(&self, text: &mut String, node: &PeerDescription) {
         // Show the last output of a node that is down, unless the timeline already contains that
         // node's output.
         let is_in_timeline = self
@@ -92,7 +96,7 @@ impl NodeListRenderer<'_> {
             .iter()
             .any(|line| without_host(&line.node) == without_host(&node.node));
         let description = if is_in_timeline || node.is_running {
-            node.head()
+            node.text_without_output()
         } else {
             node.to_string()
         };
@@ -104,13 +108,13 @@ impl NodeListRenderer<'_> {
     }
 
     /// Returns the node's label, or else its full name, in the color of the node.
-    fn paint_name(&self, node: &Description) -> String {
+    fn paint_name(&self, node: &PeerDescription) -> String {
         let name = node.id.label.as_deref().unwrap_or(&node.node);
         self.short_names.paint(&node.id.name, name, self.palette)
     }
 }
 
 /// Whether a node runs and has nothing else to report, such as a call or a barrier.
-fn is_only_running(node: &Description) -> bool {
-    node.doing() == "running"
+fn is_only_running(node: &PeerDescription) -> bool {
+    node.status_line() == "running"
 }

@@ -10,10 +10,10 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::palette::Palette;
-use super::phrases::seconds;
+use super::phrases::format_seconds;
 use super::short_names::ShortNames;
 use crate::facts::line::{Line, LineKind};
-use crate::foreign::log_lines::{Level, Logged};
+use crate::foreign::log_lines::{LogLevel, ParsedLine};
 
 /// The character with which a terminal's color codes begin.
 const ESCAPE: char = '\u{1b}';
@@ -39,7 +39,7 @@ pub(super) fn format_lines(
 
     if let Some(mark) = mark {
         let earlier_count = lines.iter().take_while(|line| line.at <= mark.at).count();
-        let row = format_row(mark.at, &palette.bad(mark.text), palette);
+        let row = format_row(mark.at, &palette.failure(mark.text), palette);
         rows.insert(earlier_count, row);
     }
     rows.concat()
@@ -56,7 +56,7 @@ fn format_line(line: &Line, short_names: &ShortNames<'_>, palette: Palette) -> S
 
 /// Formats a text with the column of times before it, and a newline after it.
 pub(super) fn format_row(at: Duration, text: &str, palette: Palette) -> String {
-    let time = palette.dim(format_args!("{:>9}", seconds(at)));
+    let time = palette.dim(format_args!("{:>9}", format_seconds(at)));
     format!("{time} {text}\n")
 }
 
@@ -65,9 +65,9 @@ fn paint_by_level(line: &Line, palette: Palette) -> Cow<'_, str> {
     if palette == Palette::Plain || line.kind != LineKind::Output || line.text.contains(ESCAPE) {
         return Cow::Borrowed(&line.text);
     }
-    match Logged::of(&line.text).level {
-        Level::Error => palette.bad(&line.text).into(),
-        Level::Warning => palette.doubtful(&line.text).into(),
+    match ParsedLine::parse(&line.text).level {
+        LogLevel::Error => palette.failure(&line.text).into(),
+        LogLevel::Warning => palette.warning(&line.text).into(),
         _ => Cow::Borrowed(&line.text),
     }
 }

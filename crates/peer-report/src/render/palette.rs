@@ -44,12 +44,12 @@ impl Palette {
     }
 
     /// Paints a failure or an error red.
-    pub fn bad(self, text: impl Display) -> String {
+    pub fn failure(self, text: impl Display) -> String {
         self.paint(AnsiColor::Red.on_default(), text)
     }
 
     /// Paints a warning, or a result that is neither a pass nor a failure, yellow.
-    pub fn doubtful(self, text: impl Display) -> String {
+    pub fn warning(self, text: impl Display) -> String {
         self.paint(AnsiColor::Yellow.on_default(), text)
     }
 
@@ -71,18 +71,18 @@ impl Palette {
     }
 
     /// Paints a pass green.
-    pub fn good(self, text: impl Display) -> String {
+    pub fn success(self, text: impl Display) -> String {
         self.paint(AnsiColor::Green.on_default(), text)
     }
 
     /// Paints text in the color of a verdict.
     pub fn verdict(self, verdict: &TestVerdict, text: impl Display) -> String {
         match verdict {
-            TestVerdict::Passed => self.good(text),
+            TestVerdict::Passed => self.success(text),
             TestVerdict::Flaky { .. } | TestVerdict::Ignored(_) | TestVerdict::Skipped(_) => {
-                self.doubtful(text)
+                self.warning(text)
             }
-            _ => self.bad(text),
+            _ => self.failure(text),
         }
     }
 }

@@ -8,12 +8,12 @@ use peer_base::diag::node_id::NodeId;
 const MAX_LISTED_ITEMS: usize = 5;
 
 /// Formats a duration in the style of all reports, such as `1.234s`.
-pub fn seconds(duration: Duration) -> String {
+pub fn format_seconds(duration: Duration) -> String {
     format!("{:.3}s", duration.as_secs_f64())
 }
 
 /// Formats a number with its noun: `1 fault`, `2 faults`.
-pub fn counted(count: usize, noun: &str) -> String {
+pub fn count_with_noun(count: usize, noun: &str) -> String {
     let ending = if count == 1 { "" } else { "s" };
     format!("{count} {noun}{ending}")
 }
@@ -43,5 +43,5 @@ pub(super) fn join_with_and(items: &[impl ToString]) -> String {
 
 /// Counts the nodes that a sentence does not name: `2 more nodes`.
 pub(super) fn more_nodes(others: &[NodeId]) -> String {
-    counted(others.len(), "more node")
+    count_with_noun(others.len(), "more node")
 }

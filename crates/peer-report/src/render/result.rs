@@ -29,22 +29,22 @@ use super::{findings, source_code};
 use crate::cause::first_cause::{Finding, FirstCause};
 use crate::cause::ranking::Diagnosis;
 use crate::foreign::backtraces;
-use crate::foreign::log_lines::pattern;
+use crate::foreign::log_lines::message_pattern;
 use crate::problem::Problem;
-use crate::report::{Attempt, Blocked, OF_CAMPAIGN, Report};
+use crate::report::{Attempt, BlockedThread, CAMPAIGN_ROUNDS, Report};
 use crate::verdict::{SkippedBy, TestVerdict};
 
-/// How many lines [`Rendered::first_facts`] returns.
+/// How many lines [`RenderedReport::first_facts`] returns.
 const FIRST_FACT_LINES: usize = 6;
 
 /// Stands for the attempt of a test that did not run.
 static EMPTY_ATTEMPT: LazyLock<Attempt> = LazyLock::new(Attempt::default);
 
 /// The texts of a report.
-pub struct Rendered<'a> {
+pub struct RenderedReport<'a> {
     pub report: &'a Report,
     /// The last attempt. It is empty if the test did not run.
-    pub last: &'a Attempt,
+    pub last_attempt: &'a Attempt,
     /// The diagnosis of the last attempt.
     pub diagnosis: Diagnosis,
     /// What went wrong and where. For a flaky test, the first failure.
@@ -52,7 +52,7 @@ pub struct Rendered<'a> {
     /// The cause in one line, or else the name and the verdict.
     pub headline: String,
     /// The attempts before the last one.
-    pub earlier: Vec<EarlierAttempt<'a>>,
+    pub earlier_attempts: Vec<EarlierAttempt<'a>>,
     /// The details of the last attempt.
     pub details: Details<'a>,
 }
@@ -71,14 +71,14 @@ impl<'a> EarlierAttempt<'a> {
     fn new(report: &Report, attempt: &'a Attempt, length: ReportLength) -> Self {
         let cause = Cause::for_attempt(report, attempt);
         let mut text = render_cause(&cause, attempt, length);
-        for thread in &attempt.blocked {
-            let _ = write!(text, "\n  {}", blocked(thread));
+        for thread in &attempt.blocked_threads {
+            let _ = write!(text, "\n  {}", describe_blocked_thread(thread));
         }
 
         Self {
             attempt,
             cause: text,
-            headline: attempt.labels.apply(&cause.headline()),
+            headline: attempt.labels.replace_names(&cause.headline()),
             length,
         }
     }
@@ -92,7 +92,7 @@ impl<'a> EarlierAttempt<'a> {
         }
 
         if self.length == ReportLength::Full {
-            for line in details.timeline(Palette::Plain).trim().lines() {
+            for line in details.timeline_text(Palette::Plain).trim().lines() {
                 let _ = write!(text, "\n  {line}");
             }
         }
@@ -100,9 +100,9 @@ impl<'a> EarlierAttempt<'a> {
     }
 }
 
-impl<'a> Rendered<'a> {
+impl<'a> RenderedReport<'a> {
     /// Renders the full report.
-    pub fn of(report: &'a Report) -> Self {
+    pub fn full(report: &'a Report) -> Self {
         Self::new(report, ReportLength::Full)
     }
 
@@ -138,21 +138,21 @@ impl<'a> Rendered<'a> {
                 let _ = write!(text, "\n\n{note}");
             }
             cause_text = Some(text);
-            headline = attempt.labels.apply(&cause.headline());
+            headline = attempt.labels.replace_names(&cause.headline());
         } else {
             cause_text = earlier.first().map(EarlierAttempt::text);
-            headline = format!("{} {}", report.name, word(&report.verdict));
+            headline = format!("{} {}", report.name, format_verdict(&report.verdict));
         }
 
         let diagnosis = last.diagnosis();
         let details = collect_details(report, last, &diagnosis, length_of(last));
         Self {
             report,
-            last,
+            last_attempt: last,
             diagnosis,
             cause: cause_text,
             headline,
-            earlier,
+            earlier_attempts: earlier,
             details,
         }
     }
@@ -160,16 +160,16 @@ impl<'a> Rendered<'a> {
     /// Renders the cause, followed by the threads that are still blocked.
     pub fn cause_text(&self) -> String {
         let mut text = format!("{}\n", self.cause.as_deref().unwrap_or_default());
-        for thread in &self.last.blocked {
-            let _ = writeln!(text, "  {}", blocked(thread));
+        for thread in &self.last_attempt.blocked_threads {
+            let _ = writeln!(text, "  {}", describe_blocked_thread(thread));
         }
         text
     }
 
     /// Renders the attempts before the last one, indented by `indent` spaces.
-    pub fn earlier_text(&self, indent: usize) -> String {
+    pub fn earlier_attempts_text(&self, indent: usize) -> String {
         let mut text = String::new();
-        for (number, earlier) in (1..).zip(&self.earlier) {
+        for (number, earlier) in (1..).zip(&self.earlier_attempts) {
             for line in format!("attempt {number}: {}", earlier.text()).lines() {
                 let _ = writeln!(text, "{:indent$}{line}", "");
             }
@@ -179,11 +179,15 @@ impl<'a> Rendered<'a> {
 
     /// Renders the complete text report of a failure, starting with a heading that names the test
     /// or hook.
-    pub fn failure(&self, palette: Palette) -> String {
+    pub fn failure_text(&self, palette: Palette) -> String {
         let mut text = format!("{}\n", palette.bold(self.heading()));
         text.push_str(&self.cause_text());
-        if !self.earlier.is_empty() {
-            let _ = write!(text, "\nearlier attempts:\n{}", self.earlier_text(2));
+        if !self.earlier_attempts.is_empty() {
+            let _ = write!(
+                text,
+                "\nearlier attempts:\n{}",
+                self.earlier_attempts_text(2)
+            );
         }
         text + &self.details.text(palette)
     }
@@ -194,7 +198,7 @@ impl<'a> Rendered<'a> {
         if self.report.attempt > 1 {
             counters.push(format!("attempt {}", self.report.attempt));
         }
-        if let Some(round) = round(self.report) {
+        if let Some(round) = describe_round(self.report) {
             counters.push(round);
         }
 
@@ -215,20 +219,24 @@ impl<'a> Rendered<'a> {
             .flat_map(|part| part.lines())
             .take(FIRST_FACT_LINES)
             .collect();
-        self.last.labels.apply(&lines.join("\n"))
+        self.last_attempt.labels.replace_names(&lines.join("\n"))
     }
 
     /// A text that is equal for failures with the same cause: the same source location in a node,
     /// or else the same kind of exit, or else the same failure at the same place.
     pub fn cause_key(&self) -> Option<String> {
-        let problem = self.last.problem.as_ref()?.innermost();
+        let problem = self.last_attempt.problem.as_ref()?.innermost();
 
-        let first_finding = self.diagnosis.cause.as_ref().and_then(FirstCause::head);
+        let first_finding = self
+            .diagnosis
+            .cause
+            .as_ref()
+            .and_then(FirstCause::main_finding);
         if let Some(location) = first_finding.and_then(main_location) {
             return Some(location.to_string());
         }
         if let Some(Finding::Exit(exit)) = first_finding {
-            return Some(exit.what.clone());
+            return Some(exit.description.clone());
         }
         if let Problem::UnnoticedCrash(crashes) = problem {
             return crashes.first()?.location.as_ref().map(Location::to_string);
@@ -236,14 +244,14 @@ impl<'a> Rendered<'a> {
 
         let location = problem.location()?;
         let first_line = problem.message().lines().next()?;
-        let message_pattern = pattern(&secrets::mask(first_line));
+        let message_pattern = message_pattern(&secrets::mask(first_line));
         Some(format!("{location}: {message_pattern}"))
     }
 
     /// The text that nextest should show as the reason for the failure, unless the test's own panic
     /// message says it all.
     pub fn reason_for_nextest(&self) -> Option<String> {
-        let attempt = self.report.decisive()?;
+        let attempt = self.report.decisive_attempt()?;
         let problem = attempt.problem.as_ref().map(Problem::innermost);
         let Some(Problem::Panicked(panic)) = problem else {
             return Some(self.headline.clone());
@@ -273,17 +281,19 @@ fn attempt_to_explain(report: &Report) -> Option<&Attempt> {
         return None;
     }
     report
-        .decisive()
+        .decisive_attempt()
         .filter(|attempt| report.verdict.fails() || attempt.problem.is_some())
 }
 
 /// Renders a cause as a paragraph. A brief report shortens it, and quotes source code.
 fn render_cause(cause: &Cause, attempt: &Attempt, length: ReportLength) -> String {
     if length == ReportLength::Full {
-        return attempt.labels.apply(&cause.to_string());
+        return attempt.labels.replace_names(&cause.to_string());
     }
 
-    let text = attempt.labels.apply(&cause.clone().shortened().to_string());
+    let text = attempt
+        .labels
+        .replace_names(&cause.clone().shortened().to_string());
     locations_to_quote(attempt)
         .iter()
         .find_map(|location| source_code::insert_code(&text, location, &attempt.bundle.sources))
@@ -296,8 +306,8 @@ fn locations_to_quote(attempt: &Attempt) -> Vec<Location> {
     let mut locations = Vec::new();
 
     let first_cause = attempt.diagnosis().cause;
-    let finding_location = match first_cause.as_ref().and_then(FirstCause::head) {
-        Some(Finding::Test(place)) => place.location.as_ref(),
+    let finding_location = match first_cause.as_ref().and_then(FirstCause::main_finding) {
+        Some(Finding::TestPlace(place)) => place.location.as_ref(),
         finding => finding.and_then(main_location),
     };
     if let Some(location) = finding_location {
@@ -310,7 +320,7 @@ fn locations_to_quote(attempt: &Attempt) -> Vec<Location> {
     let is_node_failure = attempt
         .evidence
         .as_ref()
-        .is_some_and(|evidence| evidence.symptom.is_explained);
+        .is_some_and(|evidence| evidence.symptom.states_own_cause);
     if is_node_failure {
         // The message of the error may name a line in the node, which says more than the line of
         // the test's `?`. So the latter moves from the first position to the last.
@@ -345,7 +355,7 @@ fn collect_details<'a>(
     details.comments = collect_comments(report, last, diagnosis);
     if length == ReportLength::Brief {
         for comment in &mut details.comments {
-            *comment = backtraces::cut(comment);
+            *comment = backtraces::shorten(comment);
         }
     }
     details
@@ -356,7 +366,7 @@ fn collect_details<'a>(
 fn collect_comments(report: &Report, last: &Attempt, diagnosis: &Diagnosis) -> Vec<String> {
     let mut comments = last.comments.clone();
     comments.extend(diagnosis.asides.iter().map(findings::render_aside));
-    for (hook, problem) in &last.later {
+    for (hook, problem) in &last.cleanup_failures {
         let failure = FailureText::for_hook(report, hook, problem);
         comments.push(Cause::without_evidence(failure).to_string());
     }
@@ -377,7 +387,7 @@ fn collect_comments(report: &Report, last: &Attempt, diagnosis: &Diagnosis) -> V
     }
 
     for comment in &mut comments {
-        *comment = last.labels.apply(comment);
+        *comment = last.labels.replace_names(comment);
     }
     comments.extend_from_slice(&last.bundle.comments);
     comments
@@ -386,7 +396,7 @@ fn collect_comments(report: &Report, last: &Attempt, diagnosis: &Diagnosis) -> V
 /// If a test in a sequence ran without the tests before it, returns a sentence that says so,
 /// because that may be why the test failed.
 fn ran_alone_note(report: &Report) -> Option<String> {
-    let earlier_tests = match report.test()?.left_out {
+    let earlier_tests = match report.declaration()?.missing_predecessors {
         0 => return None,
         1 => "the earlier test".to_owned(),
         count => format!("the {count} earlier tests"),
@@ -398,7 +408,7 @@ fn ran_alone_note(report: &Report) -> Option<String> {
 }
 
 /// Describes an abandoned thread.
-pub fn blocked(thread: &Blocked) -> String {
+pub fn describe_blocked_thread(thread: &BlockedThread) -> String {
     let subject = match &thread.hook {
         Some(hook) => format!("the thread of `{hook}`"),
         None => "its thread".to_owned(),
@@ -411,16 +421,16 @@ pub fn blocked(thread: &Blocked) -> String {
 }
 
 /// Says which round this is, if the test is repeated.
-pub fn round(report: &Report) -> Option<String> {
+pub fn describe_round(report: &Report) -> Option<String> {
     match report.rounds {
-        OF_CAMPAIGN => Some(format!("round {} of a campaign", report.round)),
+        CAMPAIGN_ROUNDS => Some(format!("round {} of a campaign", report.round)),
         1 => None,
         rounds => Some(format!("round {} of {rounds}", report.round)),
     }
 }
 
 /// The verdict as it appears in a test's result line, in libtest's wording.
-pub fn word(verdict: &TestVerdict) -> String {
+pub fn format_verdict(verdict: &TestVerdict) -> String {
     match verdict {
         TestVerdict::Passed => "ok".to_owned(),
         TestVerdict::Flaky { attempt } => format!("ok (flaky: passed on attempt {attempt})"),

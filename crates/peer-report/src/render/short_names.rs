@@ -23,7 +23,7 @@ impl<'a> ShortNames<'a> {
         let mut nodes: Vec<NamedNode<'a>> = Vec::new();
         for name in names {
             if !name.is_empty() && nodes.iter().all(|node| node.name != name) {
-                let short_name = labels.of(name).unwrap_or(name).to_owned();
+                let short_name = labels.get(name).unwrap_or(name).to_owned();
                 nodes.push(NamedNode { name, short_name });
             }
         }

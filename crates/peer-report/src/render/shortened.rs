@@ -34,7 +34,7 @@ pub(super) enum ReportLength {
 /// Cuts the backtraces in a message to the user's frames, removes its empty lines, and leaves out
 /// the middle of a long message.
 pub(super) fn shorten_message(message: &str) -> String {
-    let message = backtraces::cut(message);
+    let message = backtraces::shorten(message);
     let lines: Vec<&str> = message
         .lines()
         .filter(|line| !line.trim().is_empty())

@@ -14,12 +14,16 @@ use std::ops::RangeInclusive;
 use peer_base::diag::location::Location;
 
 use super::shortened;
-use crate::facts::files::Excerpt;
+use crate::facts::files::SourceExcerpt;
 use crate::foreign::backtraces::indentation;
 
 /// Adds the code at `location` below the first line of `text` that names it. Returns `None` if no
 /// line names the location, or if `sources` lacks its code.
-pub(super) fn insert_code(text: &str, location: &Location, sources: &[Excerpt]) -> Option<String> {
+pub(super) fn insert_code(
+    text: &str,
+    location: &Location,
+    sources: &[SourceExcerpt],
+) -> Option<String> {
     let excerpt = sources
         .iter()
         .find(|excerpt| excerpt.location == *location)?;
@@ -41,7 +45,7 @@ pub(super) fn insert_code(text: &str, location: &Location, sources: &[Excerpt]) 
 }
 
 /// Formats the code at the location of an excerpt, with line numbers.
-fn format_code(excerpt: &Excerpt, indent: usize) -> Option<String> {
+fn format_code(excerpt: &SourceExcerpt, indent: usize) -> Option<String> {
     let lines: Vec<&str> = excerpt.text.lines().collect();
     let located = (excerpt.location.line as usize).checked_sub(excerpt.first_line)?;
     let shown = wrapped_call(&lines, located)?;
@@ -149,7 +153,7 @@ mod tests {
     #[test]
     fn the_lines_keep_their_nesting_and_the_location_is_marked() {
         let location = Location::parse("a.rs:9").unwrap();
-        let excerpt = Excerpt {
+        let excerpt = SourceExcerpt {
             location: location.clone(),
             first_line: 8,
             text: "    a();\n    node.call(f)\n        .await?;\n    b();".to_owned(),

@@ -7,14 +7,14 @@ use peer_base::diag::stacks::{NodeStacks, StackGroup};
 use crate::facts::place::RunningFunction;
 
 /// Describes where the nodes' threads were, and where their async functions were waiting.
-pub fn listing(nodes: &[NodeStacks], waiting_functions: &[RunningFunction]) -> String {
+pub fn render_stacks(nodes: &[NodeStacks], waiting_functions: &[RunningFunction]) -> String {
     let node_listings: Vec<String> = nodes.iter().map(render_node).collect();
     let mut text = node_listings.join("\n");
     for waiting in waiting_functions {
         let _ = write!(
             text,
             "\n{}\n  `{}` waits {}\n",
-            waiting.node, waiting.function, waiting.place.path
+            waiting.node, waiting.function, waiting.place.with_callers
         );
     }
     text

@@ -2,17 +2,17 @@ use peer_base::diag::history_evidence::{OperationSpan, OperationSpanKind};
 use peer_base::diag::node_id::NodeId;
 
 use super::*;
-use crate::bundle_texts::{self, Run};
-use crate::cause::evidence::{Panic, Role, Symptom};
-use crate::cause::first_cause::Class;
-use crate::cause::node_facts::Scene;
+use crate::bundle_texts::{self, RunFacts};
+use crate::cause::evidence::{Panic, PanicRole, Symptom};
+use crate::cause::first_cause::CauseClass;
+use crate::cause::node_facts::FailureContext;
 use crate::cause::samples;
 use crate::facts::line::LineKind;
 use crate::facts::place::Place;
-use crate::facts::standing::Standing;
+use crate::facts::standing::NodeStatus;
 use crate::json::result_json;
 use crate::render::palette::Palette;
-use crate::render::result::Rendered;
+use crate::render::result::RenderedReport;
 
 fn location(line: u32) -> Location {
     Location {
@@ -40,10 +40,10 @@ fn failed() -> Report {
         raised_at: None,
         lacks_backtrace: false,
         message: "no leader".to_owned(),
-        before: Duration::from_secs(1),
+        time_before_failure: Duration::from_secs(1),
         status: None,
-        role: Role::Original,
-        replies: 0,
+        role: PanicRole::Original,
+        later_replies: 0,
     };
     let attempt = Attempt {
         problem: Some(Problem::error("refused at tests/it.rs:3:9")),
@@ -59,7 +59,7 @@ fn failed() -> Report {
     };
     Report {
         name: "elects".to_owned(),
-        unit: Unit::PlainTest,
+        unit: ReportUnit::PlainTest,
         verdict: TestVerdict::Failed,
         attempts: vec![attempt],
         attempt: 1,
@@ -74,18 +74,18 @@ fn failed() -> Report {
 fn every_format_is_made_from_the_report_alone() {
     let report = failed();
     let cause = "`a` panicked at src/kv.rs:7:5: no leader";
-    let result = Rendered::of(&report);
+    let result = RenderedReport::full(&report);
     assert_eq!(
         result.headline,
         format!("{cause}; 1.000s later, test `elects` failed: refused at tests/it.rs:3:9")
     );
-    assert!(result_json::result(&result).line().contains(cause));
-    let run = Run {
+    assert!(result_json::result_json(&result).to_line().contains(cause));
+    let run = RunFacts {
         executable: "it".to_owned(),
         is_retried: false,
         nextest_attempt: None,
     };
-    let texts = bundle_texts::of(&report, &run);
+    let texts = bundle_texts::render_files(&report, &run);
     let names: Vec<_> = texts
         .iter()
         .filter(|(_, text)| text.contains(cause))
@@ -124,21 +124,21 @@ fn the_locations_of_the_cause_come_first() {
 #[test]
 fn an_invalid_history_is_not_explained_by_a_wait() {
     let symptom = Symptom {
-        has_waited: true,
+        has_timed_out: true,
         ..Symptom::default()
     };
-    let place = Place::of_reply("at src/kv.rs:7:5".to_owned());
+    let place = Place::from_reply("at src/kv.rs:7:5".to_owned());
     let mut attempt = Attempt {
         evidence: Some(Evidence {
             symptom,
-            place: Some(place),
+            test_place: Some(place),
             ..Evidence::default()
         }),
         ..Attempt::default()
     };
     assert_eq!(
         attempt.diagnosis().cause.map(|cause| cause.class()),
-        Some(Class::Path)
+        Some(CauseClass::Path)
     );
 
     let evidence = attempt.evidence.as_mut().unwrap();
@@ -209,20 +209,20 @@ fn with_log(symptom: Symptom, lines: &[(u64, &str)]) -> Report {
             ..line("api", text)
         })
         .collect();
-    let api = Standing {
+    let api = NodeStatus {
         ready_at: Duration::from_secs(1),
-        ..Standing::of(NodeId::named("api"))
+        ..NodeStatus::new(NodeId::named("api"))
     };
 
     let mut evidence = Evidence {
         symptom,
         ..Evidence::default()
     };
-    evidence.add_facts(Scene {
+    evidence.add_facts(FailureContext {
         nodes: &[api],
         output: &output,
-        until: Duration::from_secs(100),
-        ..Scene::default()
+        failed_at: Duration::from_secs(100),
+        ..FailureContext::default()
     });
 
     let mut report = failed();
@@ -240,7 +240,7 @@ const HEADLINE: &str = "test `elects` failed: refused at tests/it.rs:3:9";
 fn without_a_proof_the_failure_leads_and_is_the_whole_headline() {
     let lines = [(0, "WARN no TLS"), (7, "ERROR no column"), (8, "ERROR 500")];
     let report = with_log(Symptom::default(), &lines);
-    let result = Rendered::of(&report);
+    let result = RenderedReport::full(&report);
 
     let messages = "`api` logged at 7.000s: no column\n\
                     `api` logged at 8.000s: 500\n\
@@ -254,7 +254,7 @@ fn without_a_proof_the_failure_leads_and_is_the_whole_headline() {
 fn a_chain_of_waits_follows_the_failure() {
     let mut report = failed();
     report.attempts[0].evidence = Some(samples::time_out(samples::long_poll()));
-    let result = Rendered::of(&report);
+    let result = RenderedReport::full(&report);
 
     let text = result.cause_text();
     let chain = text.strip_prefix(FAILURE).unwrap();
@@ -264,9 +264,13 @@ fn a_chain_of_waits_follows_the_failure() {
 
 #[test]
 fn a_panic_needs_no_messages_and_a_failed_start_gets_all() {
-    let has_message = |report: &Report| Rendered::of(report).cause_text().contains("no column");
+    let has_message = |report: &Report| {
+        RenderedReport::full(report)
+            .cause_text()
+            .contains("no column")
+    };
     let explained = |failed_starts| Symptom {
-        is_explained: true,
+        states_own_cause: true,
         failed_starts,
         ..Symptom::default()
     };
@@ -312,10 +316,10 @@ fn an_invalid_history_shows_the_time_before_its_wrong_reply() {
         at: time(at),
         took: time(1),
         is_healed: true,
-        escapes: None,
+        clock_escapes: None,
     };
     attempt.bands = (10..100).step_by(10).map(band).collect();
-    let text = Rendered::brief(&report).details.text(Palette::Plain);
+    let text = RenderedReport::brief(&report).details.text(Palette::Plain);
     let parts = [
         "cut 10",
         "cut 20",
@@ -344,9 +348,9 @@ fn a_bundle_counts_all_lines_that_it_leaves_out() {
         line(&"a".repeat(4 << 20), "large"),
         line("a", "new"),
     ];
-    let texts = bundle_texts::of(
+    let texts = bundle_texts::render_files(
         &report,
-        &Run {
+        &RunFacts {
             executable: "it".to_owned(),
             is_retried: false,
             nextest_attempt: None,

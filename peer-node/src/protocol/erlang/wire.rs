@@ -22,7 +22,7 @@
 //!
 //! The `write_*` functions produce OTP's terms, and the `read_*` functions consume them.
 //! `Reader::skip` returns the bytes of the element that it passes over. The text of a
-//! `Problem::Other` says what the term should have been.
+//! `DecodeError::Other` says what the term should have been.
 
 use peer_base::util::buffers;
 
@@ -31,7 +31,7 @@ use crate::api::mailbox::MessageTarget;
 use crate::protocol::wire::dialect::DialectEncoder;
 use crate::protocol::wire::frame;
 use crate::protocol::wire::message::{self, CallRefusal, FunctionRef, ToOrigin, ToPeer};
-use crate::term::reader::{Problem, Reader, Token};
+use crate::term::reader::{DecodeError, Reader, Token};
 use crate::term::{self, Atom, Term, tag, writer};
 
 mod stream;
@@ -127,7 +127,7 @@ fn write_cast(module: &str, function: &str, out: &mut Vec<u8>) {
 fn write_function_and_arguments(function: &FunctionRef<'_>, arguments: &[u8], out: &mut Vec<u8>) {
     let [module, name] = function.module_and_name();
     // `term::module` adds the prefix `Elixir.` to the name of an Elixir module.
-    writer::atom(out, &term::module(module));
+    writer::atom(out, &term::module_atom_name(module));
     writer::atom(out, name);
     buffers::extend(out, arguments);
 }
@@ -147,7 +147,7 @@ fn write_message(to: &MessageTarget, content: &[u8], out: &mut Vec<u8>) {
 
 /// Reads the recipient of a message: a name, a pid, or a mailbox address that was passed to Erlang
 /// in a call.
-fn read_target(to: &[u8]) -> Result<MessageTarget, Problem> {
+fn read_target(to: &[u8]) -> Result<MessageTarget, DecodeError> {
     #[derive(serde::Deserialize)]
     struct Address {
         home: u128,
@@ -159,7 +159,7 @@ fn read_target(to: &[u8]) -> Result<MessageTarget, Problem> {
         Token::Atom(name) => MessageTarget::Name(name.into_owned()),
         Token::Map(_) => {
             let Address { home, table, name } =
-                term::decode(to).map_err(|_| Problem::Other("an address"))?;
+                term::decode(to).map_err(|_| DecodeError::Other("an address"))?;
             MessageTarget::Address { home, table, name }
         }
         _ => MessageTarget::from_term(Term::decode(to)?),
@@ -167,7 +167,7 @@ fn read_target(to: &[u8]) -> Result<MessageTarget, Problem> {
 }
 
 /// Translates a term from an origin into a message to its peer.
-pub(crate) fn read_to_peer(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem> {
+pub(crate) fn read_to_peer(term: &[u8], out: &mut Vec<u8>) -> Result<(), DecodeError> {
     let mut reader = reader_after_version(term)?;
     let size = reader.tuple()?;
     let tag = reader.atom()?;
@@ -196,7 +196,7 @@ pub(crate) fn read_to_peer(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem
             message::append_header(&header, out);
         }
         ("io_reply", 4) => message::append_header(&ToPeer::IoReply, out),
-        _ => return Err(Problem::Other("a message of OTP's `peer` to a peer")),
+        _ => return Err(DecodeError::Other("a message of OTP's `peer` to a peer")),
     }
 
     buffers::extend(out, reader.rest());
@@ -250,7 +250,7 @@ fn begin_reply(seq: u64, class: &str, out: &mut Vec<u8>) {
 }
 
 /// Translates a term from a peer into a message to its origin.
-pub fn read_to_origin(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem> {
+pub fn read_to_origin(term: &[u8], out: &mut Vec<u8>) -> Result<(), DecodeError> {
     let mut reader = reader_after_version(term)?;
     let size = reader.tuple()?;
     let tag = reader.atom()?;
@@ -279,7 +279,7 @@ pub fn read_to_origin(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem> {
             message::append_header(&header, out);
         }
         ("io_request", 4) => message::append_header(&ToOrigin::IoRequest, out),
-        _ => return Err(Problem::Other("a message of OTP's `peer` to an origin")),
+        _ => return Err(DecodeError::Other("a message of OTP's `peer` to an origin")),
     }
 
     buffers::extend(out, reader.rest());
@@ -293,7 +293,7 @@ pub fn substitute_oversized(
     length: usize,
     limit: usize,
     out: &mut Vec<u8>,
-) -> Result<(), Problem> {
+) -> Result<(), DecodeError> {
     let mut reader = reader_after_version(head)?;
     let size = reader.tuple()?;
     let tag = reader.atom()?;
@@ -326,16 +326,16 @@ pub fn substitute_oversized(
             begin_tagged_tuple(out, 2, "put_chars");
             writer::binary(out, format!("[peer] dropped: {text}\n").as_bytes());
         }
-        _ => return Err(Problem::Other("a message of OTP's `peer` to an origin")),
+        _ => return Err(DecodeError::Other("a message of OTP's `peer` to an origin")),
     }
     Ok(())
 }
 
 /// Checks the version byte, and returns a reader for the rest of the term. The parts of the term
 /// are validated as they are read.
-fn reader_after_version(term: &[u8]) -> Result<Reader<'_>, Problem> {
+fn reader_after_version(term: &[u8]) -> Result<Reader<'_>, DecodeError> {
     let term = term
         .strip_prefix(&[tag::VERSION])
-        .ok_or(Problem::Other("of a known version"))?;
+        .ok_or(DecodeError::Other("of a known version"))?;
     Ok(Reader::new(term))
 }

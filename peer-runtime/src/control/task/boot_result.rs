@@ -6,7 +6,7 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::setting;
 use peer_base::util::timeouts::BOOT_TIMEOUT;
 use peer_node::diag::error::Error;
-use peer_report::foreign::log_lines::{Level, Logged};
+use peer_report::foreign::log_lines::{LogLevel, ParsedLine};
 use tokio::sync::oneshot;
 
 use crate::options::BootNotify;
@@ -54,7 +54,7 @@ impl BootWaiter {
         let output = readiness
             .and_then(ReadinessMonitor::undisturbed_output)
             .unwrap_or_else(|| peer.console.last_lines());
-        let is_error = |line: &str| Logged::of(line).level == Level::Error;
+        let is_error = |line: &str| ParsedLine::parse(line).level == LogLevel::Error;
 
         let failure = BootFailure::Down(DownInBoot {
             phase: reached_phase(peer, readiness),

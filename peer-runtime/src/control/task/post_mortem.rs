@@ -125,7 +125,7 @@ pub(super) async fn record_hung_boot(peer: &Incarnation) {
     }
 
     let pid = peer.process.pid;
-    let lookup = tokio::task::spawn_blocking(move || peer_inspect::place_of_main(pid));
+    let lookup = tokio::task::spawn_blocking(move || peer_inspect::locate_main_thread(pid));
     if let Some(Ok(Some(place))) = interrupt::within(BACKTRACE_TIMEOUT, lookup).await {
         peer.crash_site
             .set_explanation(&format!("its main thread was {place}"));
@@ -161,7 +161,7 @@ pub(super) async fn record_hung_stop(peer: &Incarnation) {
 fn read_stacks(id: NodeId, pid: u32) -> Option<NodeStacks> {
     // The process is paused, so it cannot be asked for a copy of its own stacks.
     let ask_node = |_name: &str| None;
-    let stacks = Stacks::of(vec![(id, Some(pid))], ask_node);
+    let stacks = Stacks::sample(vec![(id, Some(pid))], ask_node);
 
     let no_functions = RemoteFunctionPaths {
         remote: Vec::new(),

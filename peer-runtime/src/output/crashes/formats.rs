@@ -337,7 +337,7 @@ fn parse_rust_panic(line: MarkedLine<'_>) -> Option<ReportStart> {
     } else {
         Survives
     };
-    if line.whole.ends_with(logged_panic::COLOR_EYRE) {
+    if line.whole.ends_with(logged_panic::COLOR_EYRE_HEADING_END) {
         return Some(ReportStart {
             report: PrintedCrashReport::new(Panic, fatality, ""),
             continuation: CrashContinuation::MessageAndLocation,
@@ -345,9 +345,9 @@ fn parse_rust_panic(line: MarkedLine<'_>) -> Option<ReportStart> {
     }
 
     // The message is `None` if it follows in the next line.
-    let (location, message) = match printed_panic::printed_location(line.whole) {
+    let (location, message) = match printed_panic::parse_panic_location(line.whole) {
         Some(location) => (location.to_owned(), None),
-        None => logged_panic::logged(line.whole)?,
+        None => logged_panic::parse(line.whole)?,
     };
     let mut report = PrintedCrashReport::new(Panic, fatality, message.unwrap_or_default());
     report.location = Some(location);

@@ -198,7 +198,7 @@ impl SupervisedProcess {
         let is_suspect = os::awaits_crash_signal(self.pid, ptrace_stop) && !self.is_stopped();
 
         let handler_condition = match self.crash_watch.get() {
-            Some(watch) => watch.look_for_handler(depth),
+            Some(watch) => watch.check_for_handler(depth),
             None => Condition::Healthy,
         };
         if matches!(handler_condition, Condition::InCrashHandler(_)) {
@@ -305,7 +305,7 @@ impl SupervisedProcess {
     /// tracing off.
     pub(crate) fn tracing_note(&self) -> Option<String> {
         match self.crash_watch.get() {
-            Some(watch) => watch.remark(),
+            Some(watch) => watch.side_effect_note(),
             None => self.relayed_tracing_note.lock().clone(),
         }
     }

@@ -14,7 +14,7 @@ pub struct Mark {
 }
 
 /// Requires that `figure` is at most `factor` times `against`.
-pub const fn most(
+pub const fn at_most(
     text: &'static str,
     figure: &'static str,
     against: &'static str,

@@ -8,7 +8,7 @@ use rustix::io::Errno;
 
 use super::Controller;
 use super::effects::apply_sync;
-use crate::event::{Event, Moment};
+use crate::event::{DiskEvent, SyncMoment};
 use crate::os::{self, Effect, Inode};
 use crate::simulated::faults::SimulationLimit;
 use crate::simulated::journal::Ticket;
@@ -74,7 +74,7 @@ impl Controller {
                 if !is_on_disk {
                     return Ok(None);
                 }
-                self.faults.report(Event::RefusedWrite);
+                self.faults.report(DiskEvent::RefusedWrite);
                 Ok(Some(Errno::NOSPC))
             }
             Effect::SetUpIoUring => {
@@ -141,7 +141,7 @@ impl Controller {
             }
         };
 
-        self.followers.notify(&path, Moment::Before);
+        self.followers.notify(&path, SyncMoment::Before);
         self.pending_syncs.push(call, ticket, other_effects, path);
     }
 }

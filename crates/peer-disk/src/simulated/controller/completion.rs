@@ -13,7 +13,7 @@ use rustix::io::Errno;
 
 use super::{Controller, WithheldAnswer};
 use crate::crash::SyncCall;
-use crate::event::{Event, Moment};
+use crate::event::{DiskEvent, SyncMoment};
 use crate::os;
 use crate::simulated::faults::SimulationLimit;
 use crate::simulated::image::UnsavedPages;
@@ -27,7 +27,7 @@ impl Controller {
         let fault = self.faults.active_sync_fault();
         if !self.pending_syncs.is_empty() {
             self.has_synced = true;
-            self.faults.report(Event::MetSync);
+            self.faults.report(DiskEvent::SyncAffected);
         }
         if fault != Some(SyncFault::Hold) {
             // Dropping their senders tells these callers that no sync will be held.
@@ -124,7 +124,7 @@ impl Controller {
         self.record_crash_point(&sync);
         self.image.journal.complete(sync.ticket);
         self.apply_effects(&sync.call, &sync.other_effects);
-        self.followers.notify(&sync.path, Moment::After);
+        self.followers.notify(&sync.path, SyncMoment::After);
 
         let answer = if self.is_tracking() && os::is_plain_sync(&sync.call.notification) {
             // The image records this sync, so skip the slow sync of the real disk.

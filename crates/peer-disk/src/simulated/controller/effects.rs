@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use peer_seccomp::Answer;
 
 use super::Controller;
-use crate::event::Event;
+use crate::event::DiskEvent;
 use crate::os::{Creation, CreationOutcome, Effect, Inode};
 use crate::simulated::faults::SimulationLimit;
 use crate::simulated::image::Image;
@@ -117,7 +117,7 @@ impl Controller {
     pub(super) fn report_spared_pages(&mut self) -> io::Result<()> {
         for file in mem::take(&mut self.image.contents.files_with_spared_pages) {
             if let Some(path) = self.image.names.locate(&file)? {
-                self.faults.report(Event::SparedPages(path));
+                self.faults.report(DiskEvent::SparedPages(path));
             }
         }
         Ok(())

@@ -9,7 +9,7 @@ use std::mem;
 use std::time::SystemTime;
 
 use super::Image;
-use crate::crash::Content;
+use crate::crash::FileContent;
 use crate::os::{Inode, InodeId, timestamp_barrier};
 use crate::simulated::live_tree;
 
@@ -219,7 +219,7 @@ impl Image {
             .inodes()
             .filter(|inode| is_deleted(inode))
             .filter_map(|inode| self.contents.synced(inode.id))
-            .map(Content::memory_size)
+            .map(FileContent::memory_size)
             .collect();
         let deleted_bytes: u64 = deleted_sizes.iter().sum();
 

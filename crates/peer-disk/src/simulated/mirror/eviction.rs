@@ -16,7 +16,7 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
-use crate::crash::PAGE;
+use crate::crash::PAGE_SIZE;
 use crate::os::{Inode, PageCache, Tripwire, count_cache_purges};
 
 const WITNESS_COUNT: u64 = 3;
@@ -39,7 +39,7 @@ pub(super) struct EndTripwire {
 
 impl EndTripwire {
     pub(super) fn new(file: &File, page: u64) -> Option<Self> {
-        let tripwire = Tripwire::new(file, page * PAGE)?;
+        let tripwire = Tripwire::new(file, page * PAGE_SIZE)?;
         Some(Self { page, tripwire })
     }
 
@@ -100,7 +100,7 @@ pub(super) fn place_witnesses(inode: &Inode, page_count: u64) -> io::Result<Vec<
     let mut witnesses = Vec::new();
     for nth in 1..=WITNESS_COUNT {
         let page = page_count * nth / (WITNESS_COUNT + 1);
-        file.read_exact_at(&mut [0], page * PAGE)?;
+        file.read_exact_at(&mut [0], page * PAGE_SIZE)?;
         witnesses.push(page);
     }
     Ok(witnesses)

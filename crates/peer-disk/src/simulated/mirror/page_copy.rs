@@ -1,11 +1,11 @@
-//! Copies pages from a real file into a [`Content`]. All ranges are in pages.
+//! Copies pages from a real file into a [`FileContent`]. All ranges are in pages.
 
 use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
-use crate::crash::{Content, PAGE, PAGE_BYTES};
+use crate::crash::{FileContent, PAGE_BYTES, PAGE_SIZE};
 use crate::os::{Inode, Mapping, next_data_range};
 
 /// The maximum total size of the files on one disk, in bytes.
@@ -23,7 +23,7 @@ const MAX_READS_PER_BLOCK: usize = 8;
 
 /// Returns the bytes of a file up to the length of `older`. The result shares its unchanged pages
 /// with `older`.
-pub(crate) fn read_over(older: &Content, inode: &Inode) -> io::Result<Content> {
+pub(crate) fn read_over(older: &FileContent, inode: &Inode) -> io::Result<FileContent> {
     let file = inode.open_to_read()?;
     let mut content = older.clone();
     content.set_length(older.length().min(inode.metadata()?.len()));
@@ -36,21 +36,21 @@ pub(crate) fn read_over(older: &Content, inode: &Inode) -> io::Result<Content> {
 /// Clears the pages from `first_page` on that are holes in the file. Returns the other pages from
 /// there on.
 pub(super) fn clear_holes(
-    content: &mut Content,
+    content: &mut FileContent,
     file: &File,
     first_page: u64,
 ) -> io::Result<Vec<Range<u64>>> {
     let mut data_ranges = Vec::new();
     let mut next_page = first_page;
 
-    while let Some(bytes) = next_data_range(file, next_page * PAGE)? {
+    while let Some(bytes) = next_data_range(file, next_page * PAGE_SIZE)? {
         // The node may have appended data since the copy got its length.
         if bytes.start >= content.length() {
             break;
         }
 
-        let data_start = bytes.start / PAGE;
-        let data_end = bytes.end.min(content.length()).div_ceil(PAGE);
+        let data_start = bytes.start / PAGE_SIZE;
+        let data_end = bytes.end.min(content.length()).div_ceil(PAGE_SIZE);
         content.clear_pages(next_page..data_start);
         data_ranges.push(data_start..data_end);
         next_page = data_end;
@@ -63,7 +63,7 @@ pub(super) fn clear_holes(
 /// Copies ranges of pages through the page cache, by `mapping` if there is one. Returns how many
 /// pages have changed. Fails once `content` uses more than `max_bytes` of memory.
 pub(super) fn copy_cached(
-    content: &mut Content,
+    content: &mut FileContent,
     file: &File,
     mapping: Option<Mapping>,
     ranges: &[Range<u64>],
@@ -77,7 +77,7 @@ pub(super) fn copy_cached(
         for _ in 0..MAX_READS_PER_BLOCK {
             // After a concurrent truncation the read is short. The copy keeps its other bytes until
             // it gets the new length.
-            let length = read_at(file, mapping.as_ref(), bytes, block.start * PAGE)?;
+            let length = read_at(file, mapping.as_ref(), bytes, block.start * PAGE_SIZE)?;
             let changed_in_block = write_pages(content, block.start, &bytes[..length]);
             if changed_in_block == 0 {
                 break;
@@ -114,7 +114,7 @@ fn read_at(
 /// Copies ranges of pages from the real disk. `file` must come from
 /// [`Inode::open_to_read_uncached`].
 pub(super) fn copy_uncached(
-    content: &mut Content,
+    content: &mut FileContent,
     file: &File,
     ranges: &[Range<u64>],
 ) -> io::Result<()> {
@@ -126,17 +126,17 @@ pub(super) fn copy_uncached(
 
     for block in split_into_blocks(ranges, UNCACHED_BLOCK_PAGES) {
         let bytes = &mut buffer[..size_in_bytes(&block)];
-        file.read_exact_at(bytes, block.start * PAGE)?;
+        file.read_exact_at(bytes, block.start * PAGE_SIZE)?;
         write_pages(content, block.start, bytes);
     }
     Ok(())
 }
 
 /// Writes `bytes` to successive pages. Returns how many pages have changed.
-fn write_pages(content: &mut Content, first_page: u64, bytes: &[u8]) -> u64 {
+fn write_pages(content: &mut FileContent, first_page: u64, bytes: &[u8]) -> u64 {
     let mut changed_pages = 0;
     for (page, page_bytes) in (first_page..).zip(bytes.chunks(PAGE_BYTES)) {
-        let has_changed = content.write(page, page_bytes);
+        let has_changed = content.write_page(page, page_bytes);
         if has_changed {
             changed_pages += 1;
         }

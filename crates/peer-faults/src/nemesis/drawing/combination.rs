@@ -21,13 +21,13 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use peer_disk::Moment;
+use peer_disk::SyncMoment;
 
 use super::guide::Guide;
 use super::spec::{DEFAULT_GAPS, DEFAULT_LASTING, DrawError, ScheduleSpec, millis};
 use super::variation::{self, Additions, BRIEF_LASTING, may_overlap};
-use crate::history::Manner;
-use crate::nemesis::bad_fault::BadFault;
+use crate::history::ClientTiming;
+use crate::nemesis::bad_fault::InvalidFault;
 use crate::nemesis::dice::Dice;
 use crate::nemesis::fault::{Aim, Fault};
 use crate::nemesis::schedule::{Action, Event, Schedule, Step, Target};
@@ -111,10 +111,10 @@ impl Features {
         }
     }
 
-    fn client_timing(&self, settings: TestSettings) -> Manner {
+    fn client_timing(&self, settings: TestSettings) -> ClientTiming {
         // A client must give up well before the nemesis stops waiting for its progress.
         let patience = CLIENT_PATIENCE.min(settings.recovery / 3);
-        Manner {
+        ClientTiming {
             patience: self.patient_clients.then_some(patience),
             pace: self.fast_clients.then_some(FAST_CLIENT_PACE),
         }
@@ -127,7 +127,7 @@ pub(crate) fn draw(
     seed: u64,
     settings: TestSettings,
     mut guide: Option<&mut Guide>,
-    check: impl Fn(&Step) -> Result<(), BadFault>,
+    check: impl Fn(&Step) -> Result<(), InvalidFault>,
 ) -> Result<DrawnRound, DrawError> {
     // The variation and its lanes derive their generators from the same seed in other ways.
     let mut dice = Dice::new(seed.rotate_left(32));
@@ -175,7 +175,11 @@ struct Combiner<'a> {
 
 impl Combiner<'_> {
     /// Adds the followers or the triggers on syncs, if the round has such a feature.
-    fn add_faults(&mut self, steps: &mut Vec<Step>, features: &Features) -> Result<(), BadFault> {
+    fn add_faults(
+        &mut self,
+        steps: &mut Vec<Step>,
+        features: &Features,
+    ) -> Result<(), InvalidFault> {
         // The functions of a custom fault may need a healthy cluster.
         let has_custom = steps.iter().any(|step| step.action.is_custom());
         if features.followers && !has_custom && !have_timed_overlaps(steps) {
@@ -193,7 +197,7 @@ impl Combiner<'_> {
     fn tear_power_losses(&mut self, steps: &mut [Step]) {
         for step in steps {
             // A completed sync leaves nothing to tear.
-            let follows_sync = matches!(step.event(), Some(Event::Sync(Moment::After, _)));
+            let follows_sync = matches!(step.event(), Some(Event::Sync(SyncMoment::After, _)));
             if step.action == Action::PowerOff && !follows_sync {
                 step.action = Action::TornPowerOff(self.dice.step_seed());
             }
@@ -202,7 +206,7 @@ impl Combiner<'_> {
 
     /// Returns the steps, each with its followers. If those outlast their step, the later steps are
     /// postponed by as much. The steps must not overlap.
-    fn with_followers(&mut self, steps: &[Step]) -> Result<Vec<Step>, BadFault> {
+    fn with_followers(&mut self, steps: &[Step]) -> Result<Vec<Step>, InvalidFault> {
         let mut combined = Vec::new();
         let mut postponed_by = Duration::ZERO;
         for step in steps {
@@ -225,7 +229,7 @@ impl Combiner<'_> {
 
     /// Draws a fault that begins during `outer`, on the same node. Returns `None` if there is to be
     /// no such fault.
-    fn draw_nested(&mut self, outer: &Step) -> Result<Option<Step>, BadFault> {
+    fn draw_nested(&mut self, outer: &Step) -> Result<Option<Step>, InvalidFault> {
         if outer.action.ends_process() || self.dice.happens(NO_NESTING_CHANCE) {
             return Ok(None);
         }
@@ -256,7 +260,7 @@ impl Combiner<'_> {
 
     /// Draws crashes that follow `first` and each other quickly, so that each recovery reads what
     /// the previous one has written.
-    fn draw_crashes(&mut self, first: &Step) -> Result<Vec<Step>, BadFault> {
+    fn draw_crashes(&mut self, first: &Step) -> Result<Vec<Step>, InvalidFault> {
         let mut crashes = Vec::new();
         // A test that has set its gaps may need them for a recovery.
         if self.spec.gaps.is_some() {
@@ -280,7 +284,7 @@ impl Combiner<'_> {
 
     /// Draws triggers on the syncs that the guide has learned. Rare syncs come with the election as
     /// a fault begins, or with the recovery after it, so the triggers are armed at those times.
-    fn draw_sync_triggers(&mut self, steps: &[Step]) -> Result<Vec<Step>, BadFault> {
+    fn draw_sync_triggers(&mut self, steps: &[Step]) -> Result<Vec<Step>, InvalidFault> {
         let mut triggers = Vec::new();
         for cause in steps.iter().filter(|step| step.is_timed()) {
             let mut arming_times = Vec::new();
@@ -300,7 +304,7 @@ impl Combiner<'_> {
 
     /// Draws a step that is armed at `at`, and holds its sync. Returns `None` if the guide has no
     /// sync, or the test no suitable fault.
-    fn draw_sync_trigger(&mut self, at: Duration) -> Result<Option<Step>, BadFault> {
+    fn draw_sync_trigger(&mut self, at: Duration) -> Result<Option<Step>, InvalidFault> {
         let spec = self.spec;
         let event = self.guide.as_deref_mut().and_then(Guide::choose_sync);
         let fault = self.choose_fault(|fault| sync_trigger_weight(spec, fault));
@@ -337,7 +341,7 @@ impl Combiner<'_> {
         fault: Fault,
         at: Duration,
         preferred_lasting: Range<Duration>,
-    ) -> Result<Step, BadFault> {
+    ) -> Result<Step, InvalidFault> {
         let lasting = self
             .spec
             .configured_lasting(&fault)
@@ -419,9 +423,9 @@ fn hide_each_other(one: &Action, other: &Action) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::nemesis::drawing::round_events::{RoundLog, Sightings};
+    use crate::nemesis::drawing::round_events::{RoundEvents, RoundLog};
     use crate::nemesis::file::parse;
-    use crate::nemesis::nodes::triggers::Sign;
+    use crate::nemesis::nodes::triggers::NodeEvent;
 
     fn rounds(faults: &[Fault], may_tear: bool, mut guide: Option<Guide>) -> Vec<Schedule> {
         let spec = ScheduleSpec {
@@ -476,13 +480,13 @@ mod tests {
         let mut log = RoundLog::default();
         for _ in 0..2 {
             log.add(
-                Sign::Sync(Moment::After, "vote".as_ref()),
+                NodeEvent::Sync(SyncMoment::After, "vote".as_ref()),
                 0,
                 Duration::ZERO,
             );
         }
         let mut guide = Guide::default();
-        guide.learn(&Sightings::of(log, &[]), &[]);
+        guide.learn(&RoundEvents::from_log(log, &[]), &[]);
         let rounds = rounds(&usual(), true, Some(guide));
 
         let is_nested =

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use peer_disk::Moment;
+use peer_disk::SyncMoment;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
 
-use crate::nemesis::bad_fault::BadFault;
+use crate::nemesis::bad_fault::InvalidFault;
 use crate::nemesis::fault::{Aim, Fault};
 use crate::nemesis::nodes::cluster::Cluster;
 use crate::nemesis::schedule::Event;
-use crate::seed::Drawing;
+use crate::seed::SeedVersion;
 
 /// The delays of the default faults that only a campaign has.
 const PACKET_DELAY: Duration = Duration::from_millis(100);
@@ -20,8 +20,8 @@ const SYNC_DELAY: Duration = Duration::from_millis(150);
 pub(crate) fn expand(
     listed: Fault,
     defaults: &[Fault],
-    version: Drawing,
-) -> Result<Vec<Fault>, BadFault> {
+    version: SeedVersion,
+) -> Result<Vec<Fault>, InvalidFault> {
     if listed.is_defaults {
         return expand_placeholder(&listed, defaults);
     }
@@ -29,8 +29,8 @@ pub(crate) fn expand(
     // A trigger holds its sync only if it has no delay. Seeds before version 4 draw a delay for
     // `when_synced`, and must go on doing so.
     let holds_sync_by_default = match listed.event {
-        Some(Event::Sync(Moment::Before, _)) => true,
-        Some(Event::Sync(Moment::After, _)) => version >= Drawing::Holding,
+        Some(Event::Sync(SyncMoment::Before, _)) => true,
+        Some(Event::Sync(SyncMoment::After, _)) => version >= SeedVersion::Holding,
         _ => false,
     };
     if holds_sync_by_default && listed.delay.is_none() {
@@ -41,14 +41,14 @@ pub(crate) fn expand(
 }
 
 /// Returns the default faults, with the duration that the test has set on `Fault::defaults()`.
-fn expand_placeholder(placeholder: &Fault, defaults: &[Fault]) -> Result<Vec<Fault>, BadFault> {
+fn expand_placeholder(placeholder: &Fault, defaults: &[Fault]) -> Result<Vec<Fault>, InvalidFault> {
     let has_other_settings = placeholder.is_torn
         || placeholder.stops_node
         || !matches!(placeholder.aim, Aim::Usual)
         || placeholder.event.is_some()
         || placeholder.delay.is_some();
     if has_other_settings {
-        return Err(BadFault::Rule(
+        return Err(InvalidFault::Rule(
             "`Fault::defaults()` takes only `lasting(..)`",
         ));
     }
@@ -76,11 +76,11 @@ pub(crate) fn power_loss_warning(cluster: &Cluster) -> Option<WarningMessage> {
 /// Returns the faults of a test that lists none.
 ///
 /// A change of this list, or of its order, changes the schedules of stored seeds. So it needs a new
-/// variant of [`Drawing`].
+/// variant of [`SeedVersion`].
 pub(crate) fn default_faults<'a>(
     cluster: &Cluster,
     roles: impl Iterator<Item = &'a str>,
-    version: Drawing,
+    version: SeedVersion,
 ) -> Vec<Fault> {
     let has_network = cluster.net.is_some() && cluster.nodes.len() > 1;
     let has_disks = cluster.has_disks();
@@ -93,13 +93,13 @@ pub(crate) fn default_faults<'a>(
         faults.push(Fault::power_off().of_all());
     }
 
-    if version >= Drawing::WithRoles {
+    if version >= SeedVersion::WithRoles {
         for role in roles {
             faults.push(prefer_role(Fault::kill(), role));
             if has_network {
                 faults.push(prefer_role(Fault::isolate(), role));
             }
-            if !has_network || version == Drawing::Combined {
+            if !has_network || version == SeedVersion::Combined {
                 faults.push(prefer_role(Fault::pause(), role));
             }
         }
@@ -114,7 +114,7 @@ pub(crate) fn default_faults<'a>(
             faults.push(Fault::power_off());
         }
     }
-    if version == Drawing::Combined && has_disks {
+    if version == SeedVersion::Combined && has_disks {
         faults.push(Fault::delay_syncs(SYNC_DELAY).of_all());
     }
     faults

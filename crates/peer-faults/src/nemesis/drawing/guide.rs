@@ -41,9 +41,9 @@ use std::collections::{BTreeMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-use peer_disk::Moment;
+use peer_disk::SyncMoment;
 
-use super::round_events::{RareLine, Sightings, may_have_caused};
+use super::round_events::{RareLine, RoundEvents, may_have_caused};
 use crate::nemesis::dice::Dice;
 use crate::nemesis::injection::Injection;
 use crate::nemesis::schedule::{Action, Event};
@@ -88,7 +88,7 @@ pub(super) struct FaultKind {
 impl FaultKind {
     pub(super) fn new(action: &Action, role: Option<&str>) -> Self {
         Self {
-            action: action.configured(),
+            action: action.configured_name(),
             role: role.map(str::to_lowercase),
         }
     }
@@ -172,7 +172,7 @@ impl MessageStats {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct SyncPoint {
     pattern: String,
-    moment: Moment,
+    moment: SyncMoment,
 }
 
 #[derive(Default)]
@@ -251,7 +251,7 @@ impl Guide {
     }
 
     /// Learns from the events and the faults of a round that has ended.
-    pub(crate) fn learn(&mut self, events: &Sightings, injected: &[Injection]) {
+    pub(crate) fn learn(&mut self, events: &RoundEvents, injected: &[Injection]) {
         self.fade();
 
         self.count_syncs(events);
@@ -285,9 +285,9 @@ impl Guide {
         self.syncs.retain(|_, sync| sync.count > FORGET_THRESHOLD);
     }
 
-    fn count_syncs(&mut self, events: &Sightings) {
+    fn count_syncs(&mut self, events: &RoundEvents) {
         for (pattern, &count) in &events.syncs {
-            for moment in [Moment::Before, Moment::After] {
+            for moment in [SyncMoment::Before, SyncMoment::After] {
                 let point = SyncPoint {
                     pattern: pattern.clone(),
                     moment,
@@ -299,7 +299,7 @@ impl Guide {
         }
     }
 
-    fn add_candidate_messages(&mut self, events: &Sightings) {
+    fn add_candidate_messages(&mut self, events: &RoundEvents) {
         for line in events.lines_after_faults() {
             if self.messages.len() < MAX_CANDIDATES {
                 self.messages.entry(line.text.clone()).or_default();
@@ -307,7 +307,7 @@ impl Guide {
         }
     }
 
-    fn count_boots(&mut self, events: &Sightings, injected: &[Injection]) {
+    fn count_boots(&mut self, events: &RoundEvents, injected: &[Injection]) {
         for boot_texts in events.texts_of_boots(injected) {
             for (text, message) in &mut self.messages {
                 message.boots += 1.0;
@@ -319,7 +319,7 @@ impl Guide {
     }
 
     /// Counts the appearances of the candidates, and the faults that they have followed.
-    fn count_lines(&mut self, events: &Sightings, injected: &[Injection]) {
+    fn count_lines(&mut self, events: &RoundEvents, injected: &[Injection]) {
         let mut texts_of_round = HashSet::new();
         for line in &events.lines {
             let Some(message) = self.messages.get_mut(&line.text) else {
@@ -342,7 +342,7 @@ impl Guide {
     }
 
     /// Remembers the messages and the orders of a round, and returns when the new ones appeared.
-    fn record_novelties(&mut self, events: &Sightings) -> Vec<Duration> {
+    fn record_novelties(&mut self, events: &RoundEvents) -> Vec<Duration> {
         let mut novelty_times = Vec::new();
         let mut previous: Option<&RareLine> = None;
 
@@ -409,7 +409,7 @@ mod tests {
     use super::*;
     use crate::nemesis::drawing::round_events::RoundLog;
     use crate::nemesis::file::parse;
-    use crate::nemesis::nodes::triggers::Sign;
+    use crate::nemesis::nodes::triggers::NodeEvent;
 
     fn injection(line: &str, second: u64) -> Injection {
         let schedule = parse(&format!("peer schedule 4\n{line}\nend"), |_| Ok(())).unwrap();
@@ -428,9 +428,9 @@ mod tests {
         for line in lines {
             let line = line.to_string();
             let millis = line.split(' ').next().unwrap().parse().unwrap();
-            log.add(Sign::Line(&line), rank, Duration::from_millis(millis));
+            log.add(NodeEvent::Line(&line), rank, Duration::from_millis(millis));
         }
-        guide.learn(&Sightings::of(log, injected), injected);
+        guide.learn(&RoundEvents::from_log(log, injected), injected);
     }
 
     #[test]
@@ -494,9 +494,13 @@ mod tests {
         let mut guide = Guide::default();
         let mut log = RoundLog::default();
         for path in ["log", "log", "log", "snap.1", "snap.2", "tmpXyZ"] {
-            log.add(Sign::Sync(Moment::After, path.as_ref()), 0, Duration::ZERO);
+            log.add(
+                NodeEvent::Sync(SyncMoment::After, path.as_ref()),
+                0,
+                Duration::ZERO,
+            );
         }
-        guide.learn(&Sightings::of(log, &[]), &[]);
+        guide.learn(&RoundEvents::from_log(log, &[]), &[]);
         let visits = [(); 5].map(|()| guide.choose_sync().unwrap().to_string().replace('"', ""));
         assert_eq!(
             visits,

@@ -17,12 +17,12 @@ use std::time::Duration;
 
 use glob::Pattern;
 use peer_base::text::truncate;
-use peer_disk::Moment;
+use peer_disk::SyncMoment;
 use peer_report::foreign::log_groups;
-use peer_report::foreign::log_lines::{Logged, pattern};
+use peer_report::foreign::log_lines::{ParsedLine, message_pattern};
 
 use crate::nemesis::injection::Injection;
-use crate::nemesis::nodes::triggers::{self, Sign};
+use crate::nemesis::nodes::triggers::{self, NodeEvent};
 use crate::nemesis::schedule::Event;
 
 /// How many lines of a round are kept, and how many bytes of each.
@@ -60,22 +60,22 @@ struct LogLine {
 impl RoundLog {
     /// Records a line or a sync of the node with this rank. `at` counts from the start of the
     /// attempt.
-    pub(crate) fn add(&mut self, sign: Sign<'_>, rank: usize, at: Duration) {
+    pub(crate) fn add(&mut self, sign: NodeEvent<'_>, rank: usize, at: Duration) {
         match sign {
-            Sign::Line(line) => {
+            NodeEvent::Line(line) => {
                 if self.lines.len() < MAX_LINES {
                     let text = truncate::prefix(line, MAX_LINE_BYTES).to_owned();
                     self.lines.push(LogLine { text, rank, at });
                 }
             }
-            Sign::Sync(Moment::After, path) => {
+            NodeEvent::Sync(SyncMoment::After, path) => {
                 let pattern = pattern_of(path);
                 if self.syncs.len() < MAX_SYNC_PATTERNS || self.syncs.contains_key(&pattern) {
                     *self.syncs.entry(pattern).or_default() += 1;
                 }
             }
             // A sync is counted once, when it has completed.
-            Sign::Sync(Moment::Before, _) => {}
+            NodeEvent::Sync(SyncMoment::Before, _) => {}
         }
     }
 }
@@ -98,7 +98,7 @@ fn pattern_of(path: &Path) -> String {
 }
 
 /// The events of one round for which a trigger could wait.
-pub(crate) struct Sightings {
+pub(crate) struct RoundEvents {
     /// The lines with a rare message, in the order of their times.
     pub(super) lines: Vec<RareLine>,
     /// How often the files with each pattern were synced.
@@ -117,11 +117,11 @@ pub(super) struct RareLine {
     pub(super) is_in_burst: bool,
 }
 
-impl Sightings {
+impl RoundEvents {
     /// Analyses the log of a round that had the faults `injected`.
-    pub(crate) fn of(log: RoundLog, injected: &[Injection]) -> Self {
+    pub(crate) fn from_log(log: RoundLog, injected: &[Injection]) -> Self {
         let mut syncs = log.syncs;
-        syncs.retain(|pattern, _| triggers::pattern(pattern).is_ok());
+        syncs.retain(|pattern, _| triggers::parse_sync_pattern(pattern).is_ok());
         Self {
             lines: find_rare_lines(&log.lines, injected),
             syncs,
@@ -132,7 +132,7 @@ impl Sightings {
     pub(crate) fn counts(&self) -> BTreeMap<String, usize> {
         let mut counts = BTreeMap::new();
         for (pattern, &count) in &self.syncs {
-            let event = Event::Sync(Moment::After, pattern.clone());
+            let event = Event::Sync(SyncMoment::After, pattern.clone());
             counts.insert(event.to_string(), count);
         }
         for line in &self.lines {
@@ -223,7 +223,7 @@ fn find_rare_lines(lines: &[LogLine], injected: &[Injection]) -> Vec<RareLine> {
 
 /// Groups the lines by their message. A rare message has at most `max_rare_lines` lines.
 fn group_by_message(lines: &[LogLine], max_rare_lines: usize) -> Vec<MessageLines<'_>> {
-    let placements = log_groups::sort(lines.iter().map(|line| line.text.as_str()));
+    let placements = log_groups::classify(lines.iter().map(|line| line.text.as_str()));
     let mut similar_lines = BTreeMap::<usize, MessageLines<'_>>::new();
     for (line, placement) in lines.iter().zip(placements) {
         similar_lines.entry(placement.group).or_default().push(line);
@@ -251,7 +251,7 @@ fn split_by_state<'a>(
 
     let mut by_wording = BTreeMap::<String, MessageLines<'a>>::new();
     for line in similar {
-        let wording = pattern(&Logged::of(&line.text).message);
+        let wording = message_pattern(&ParsedLine::parse(&line.text).message);
         by_wording.entry(wording).or_default().push(line);
     }
     if by_wording.len() > MAX_STATES {
@@ -287,7 +287,7 @@ fn longest_shared_text(lines: &[&LogLine]) -> Option<String> {
             || !is_shared(word)
     };
 
-    let message = Logged::of(&lines[0].text).message;
+    let message = ParsedLine::parse(&lines[0].text).message;
     let words: Vec<&str> = message.split(' ').collect();
     let texts = words
         .split(ends_run)
@@ -311,7 +311,10 @@ mod tests {
             (".", "."),
         ] {
             assert_eq!(pattern_of(path.as_ref()), pattern);
-            assert!(triggers::pattern(pattern).unwrap().matches(path), "{path}");
+            assert!(
+                triggers::parse_sync_pattern(pattern).unwrap().matches(path),
+                "{path}"
+            );
         }
     }
 }

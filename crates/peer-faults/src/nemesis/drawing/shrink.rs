@@ -38,9 +38,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use peer_report::campaign::Shrunk;
+use peer_report::campaign::ShrunkSchedule;
 
-use crate::history::Manner;
+use crate::history::ClientTiming;
 use crate::nemesis::injection::Injection;
 use crate::nemesis::schedule::Schedule;
 use crate::nemesis::timeline;
@@ -50,7 +50,7 @@ const PASSES_BY_PROBE: [u32; 3] = [1, 3, 6];
 /// After a measurement that passes, the number of passes is multiplied by this.
 const PASS_GROWTH: u32 = 3;
 const MAX_PASSES: u32 = 20;
-/// The passes of one run take no longer than this, or than half of [`Timing::room`].
+/// The passes of one run take no longer than this, or than half of [`RunTiming::room`].
 const MAX_RUN_TIME: Duration = Duration::from_secs(90);
 /// How many runs measure the failure rate of the result.
 pub(crate) const MEASUREMENTS: usize = 10;
@@ -67,7 +67,7 @@ const CLIENT_TIMING_COST_FACTOR: usize = 4;
 
 /// What the failed run has shown about the time that further runs have and need.
 #[derive(Clone, Copy)]
-pub(crate) struct Timing {
+pub(crate) struct RunTiming {
     /// What the test's time limit leaves after the set-up.
     pub(crate) room: Duration,
     /// How long the nemesis may have to wait for the clients after a fault.
@@ -111,7 +111,7 @@ impl Probe {
 }
 
 /// One run of the test: a probe or a measurement.
-pub(crate) struct Job {
+pub(crate) struct ShrinkJob {
     pub(crate) schedule: Schedule,
     pub(crate) is_probe: bool,
     /// The number of this run among the probes of its candidate, or among the measurements. It
@@ -120,10 +120,10 @@ pub(crate) struct Job {
     candidate: Candidate,
 }
 
-impl Job {
+impl ShrinkJob {
     /// Describes the run for a line of progress.
     pub(crate) fn label(&self) -> String {
-        let faults = self.schedule.brief();
+        let faults = self.schedule.short_description();
         let number = self.number;
         if self.is_probe {
             format!("{faults}, try {number} of {}", PASSES_BY_PROBE.len())
@@ -133,7 +133,7 @@ impl Job {
     }
 }
 
-pub(crate) enum Outcome {
+pub(crate) enum JobOutcome {
     /// The run has failed with the same cause as the original run, after these faults.
     Failed(Vec<Injection>),
     FailedOtherwise,
@@ -178,7 +178,7 @@ pub(crate) struct Shrinker {
 impl Shrinker {
     /// `suspects` are the faults of `planned` that began before its failure. The others are dropped
     /// without a run.
-    pub(crate) fn new(planned: &Schedule, suspects: &[Injection], timing: Timing) -> Self {
+    pub(crate) fn new(planned: &Schedule, suspects: &[Injection], timing: RunTiming) -> Self {
         let mut original = planned.clone();
         let mut overheads = BTreeMap::new();
         for suspect in suspects {
@@ -189,7 +189,7 @@ impl Shrinker {
         let latest_first: Vec<usize> = suspects.iter().rev().map(|suspect| suspect.index).collect();
         let best = Candidate {
             steps: latest_first.iter().copied().collect(),
-            changes_clients: original.clients != Manner::default(),
+            changes_clients: original.clients != ClientTiming::default(),
         };
         Self {
             overheads,
@@ -205,10 +205,10 @@ impl Shrinker {
 
     /// Returns the run that is due. If there is none, there may be one again when a running job has
     /// ended. The caller must pass the job to [`begin`](Self::begin) if it makes the run.
-    pub(crate) fn next(&self, may_probe: bool) -> Option<Job> {
+    pub(crate) fn next_job(&self, may_probe: bool) -> Option<ShrinkJob> {
         if may_probe && let Some(probe) = self.cheapest_probe() {
             let passes = probe.passes().min(self.max_passes(&probe.candidate));
-            return Some(Job {
+            return Some(ShrinkJob {
                 schedule: self.schedule_for(&probe.candidate, passes),
                 is_probe: true,
                 number: probe.earlier_probes + 1,
@@ -219,7 +219,7 @@ impl Shrinker {
         if self.measurements.begun >= MEASUREMENTS {
             return None;
         }
-        Some(Job {
+        Some(ShrinkJob {
             schedule: self.best_schedule(),
             is_probe: false,
             number: self.measurements.begun + 1,
@@ -228,7 +228,7 @@ impl Shrinker {
     }
 
     /// Records that a job has begun.
-    pub(crate) fn begin(&mut self, job: &Job) {
+    pub(crate) fn begin_job(&mut self, job: &ShrinkJob) {
         if job.is_probe {
             self.probes_begun.insert(job.candidate.clone(), job.number);
             self.running_probes += 1;
@@ -238,7 +238,7 @@ impl Shrinker {
     }
 
     /// Records how a job has ended. `time_left` is the time in which further runs may begin.
-    pub(crate) fn end(&mut self, job: Job, outcome: Outcome, time_left: Duration) {
+    pub(crate) fn end_job(&mut self, job: ShrinkJob, outcome: JobOutcome, time_left: Duration) {
         if job.is_probe {
             self.end_probe(job, outcome);
         } else {
@@ -246,9 +246,9 @@ impl Shrinker {
         }
     }
 
-    fn end_probe(&mut self, job: Job, outcome: Outcome) {
+    fn end_probe(&mut self, job: ShrinkJob, outcome: JobOutcome) {
         self.running_probes -= 1;
-        let Outcome::Failed(suspects) = outcome else {
+        let JobOutcome::Failed(suspects) = outcome else {
             return;
         };
         // Another probe may have found a better candidate while this one ran.
@@ -268,13 +268,13 @@ impl Shrinker {
         self.measurements = Measurements::new(job.schedule.repeat.unwrap_or(1));
     }
 
-    fn end_measurement(&mut self, job: &Job, outcome: Outcome, time_left: Duration) {
+    fn end_measurement(&mut self, job: &ShrinkJob, outcome: JobOutcome, time_left: Duration) {
         // The best candidate or its number of passes may have changed while this run was under way.
         if job.schedule != self.best_schedule() {
             return;
         }
 
-        if matches!(outcome, Outcome::Passed)
+        if matches!(outcome, JobOutcome::Passed)
             && let Some(passes) = self.increased_passes(time_left)
         {
             self.measurements = Measurements::new(passes);
@@ -282,7 +282,7 @@ impl Shrinker {
         }
 
         self.measurements.ended += 1;
-        if matches!(outcome, Outcome::Failed(_)) {
+        if matches!(outcome, JobOutcome::Failed(_)) {
             self.measurements.failed += 1;
         }
     }
@@ -299,14 +299,14 @@ impl Shrinker {
     }
 
     /// Returns the best schedule so far, and what is known about it.
-    pub(crate) fn result(&self) -> Shrunk {
+    pub(crate) fn result(&self) -> ShrunkSchedule {
         let schedule = self.best_schedule();
         let passes = if schedule.repeat.is_some() {
             self.measurements.passes
         } else {
             1
         };
-        Shrunk {
+        ShrunkSchedule {
             schedule: schedule.to_string(),
             faults: schedule.steps.iter().map(ToString::to_string).collect(),
             passes,
@@ -424,7 +424,7 @@ impl Shrinker {
             schedule.rest = original.rest_after(candidate.steps.iter().copied());
         }
         if !candidate.changes_clients {
-            schedule.clients = Manner::default();
+            schedule.clients = ClientTiming::default();
         }
         schedule.with_passes(passes)
     }
@@ -469,7 +469,7 @@ mod tests {
     use super::*;
     use crate::nemesis::file::{PINNED_3, parse};
 
-    const TIMING: Timing = Timing {
+    const TIMING: RunTiming = RunTiming {
         room: Duration::from_secs(60),
         recovery: Duration::ZERO,
     };
@@ -485,14 +485,18 @@ mod tests {
     }
 
     /// Searches with `slots` runs at once. `fails` decides the outcome of each run.
-    fn shrink(whole: &Schedule, slots: usize, mut fails: impl FnMut(&Schedule) -> bool) -> Shrunk {
+    fn shrink(
+        whole: &Schedule,
+        slots: usize,
+        mut fails: impl FnMut(&Schedule) -> bool,
+    ) -> ShrunkSchedule {
         let mut search = Shrinker::new(whole, &injected(whole), TIMING);
         let mut running = VecDeque::new();
         loop {
             while running.len() < slots
-                && let Some(job) = search.next(true)
+                && let Some(job) = search.next_job(true)
             {
-                search.begin(&job);
+                search.begin_job(&job);
                 running.push_back(job);
             }
 
@@ -500,11 +504,11 @@ mod tests {
                 return search.result();
             };
             let outcome = if fails(&job.schedule) {
-                Outcome::Failed(injected(&job.schedule))
+                JobOutcome::Failed(injected(&job.schedule))
             } else {
-                Outcome::Passed
+                JobOutcome::Passed
             };
-            search.end(job, outcome, Duration::MAX);
+            search.end_job(job, outcome, Duration::MAX);
         }
     }
 
@@ -577,6 +581,9 @@ mod tests {
             (search.result().faults.len(), search.result().is_complete),
             (2, false)
         );
-        assert_eq!(search.next(true).unwrap().schedule, read("kill 1 for 1s"));
+        assert_eq!(
+            search.next_job(true).unwrap().schedule,
+            read("kill 1 for 1s")
+        );
     }
 }

@@ -16,10 +16,10 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::nemesis::bad_fault::BadFault;
+use crate::nemesis::bad_fault::InvalidFault;
 use crate::nemesis::dice::Dice;
 use crate::nemesis::fault::{Aim, Fault};
-use crate::nemesis::schedule::{Action, Holder, MAX_DURATION, Schedule, Step, Target, Trigger};
+use crate::nemesis::schedule::{Action, MAX_DURATION, RoleHolder, Schedule, Step, Target, Trigger};
 
 /// The maximum number of steps in one lane, or for one trigger.
 const MAX_STEPS: usize = 100_000;
@@ -47,9 +47,9 @@ pub(crate) enum DrawError {
     )]
     TooManySteps,
     #[error("the fault `{name}`: {why}")]
-    Fault { name: String, why: BadFault },
+    Fault { name: String, why: InvalidFault },
     #[error(transparent)]
-    Step(#[from] BadFault),
+    Step(#[from] InvalidFault),
 }
 
 /// The faults and time ranges from which a random schedule is drawn.
@@ -76,7 +76,7 @@ impl ScheduleSpec {
         &self,
         seed: u64,
         duration: Duration,
-        check: impl Fn(&Step) -> Result<(), BadFault>,
+        check: impl Fn(&Step) -> Result<(), InvalidFault>,
     ) -> Result<DrawnSchedule, DrawError> {
         if duration > MAX_DURATION {
             return Err(DrawError::TooLong);
@@ -145,10 +145,10 @@ impl ScheduleSpec {
         &self,
         fault: &Fault,
         dice: &mut Dice,
-        check: impl Fn(&Step) -> Result<(), BadFault>,
+        check: impl Fn(&Step) -> Result<(), InvalidFault>,
     ) -> Result<(), DrawError> {
         let name_fault = |why| DrawError::Fault {
-            name: fault.action.configured(),
+            name: fault.action.configured_name(),
             why,
         };
 
@@ -174,7 +174,7 @@ impl ScheduleSpec {
         fault: &Fault,
         mut dice: Dice,
         duration: Duration,
-        check: impl Fn(&Step) -> Result<(), BadFault>,
+        check: impl Fn(&Step) -> Result<(), InvalidFault>,
     ) -> Result<Vec<Step>, DrawError> {
         self.validate(fault, &mut dice, check)?;
 
@@ -203,7 +203,7 @@ impl ScheduleSpec {
         faults: &[&Fault],
         mut dice: Dice,
         duration: Duration,
-        check: impl Fn(&Step) -> Result<(), BadFault>,
+        check: impl Fn(&Step) -> Result<(), InvalidFault>,
     ) -> Result<Schedule, DrawError> {
         // Validate every fault first, so that an invalid fault is rejected with any seed.
         for fault in faults {
@@ -253,7 +253,7 @@ impl ScheduleSpec {
         fault: &Fault,
         at: Duration,
         dice: &mut Dice,
-    ) -> Result<Step, BadFault> {
+    ) -> Result<Step, InvalidFault> {
         let step = self.draw_step(fault, at, dice)?;
         Ok(Step { at, ..step })
     }
@@ -264,7 +264,7 @@ impl ScheduleSpec {
         fault: &Fault,
         previous_end: Duration,
         dice: &mut Dice,
-    ) -> Result<Step, BadFault> {
+    ) -> Result<Step, InvalidFault> {
         let target = self.draw_target(fault, dice)?;
         let gap = dice.duration_in(&self.gap_range())?;
         let lasting = dice.duration_in(&self.lasting_range(fault))?;
@@ -274,7 +274,7 @@ impl ScheduleSpec {
         // A preferred role becomes `kill 2 for 1s where leader is 2`. That step follows the role to
         // its actual node, and hits the random rank if the role is vacant.
         let holders = match (&fault.aim, &target) {
-            (Aim::Preferably(role), Target::Ranks(ranks)) => vec![Holder {
+            (Aim::Preferably(role), Target::Ranks(ranks)) => vec![RoleHolder {
                 role: role.clone(),
                 rank: ranks[0],
             }],
@@ -290,11 +290,11 @@ impl ScheduleSpec {
         })
     }
 
-    fn draw_target(&self, fault: &Fault, dice: &mut Dice) -> Result<Target, BadFault> {
+    fn draw_target(&self, fault: &Fault, dice: &mut Dice) -> Result<Target, InvalidFault> {
         if fault.action == Action::Ring {
             return match fault.aim {
                 Aim::Fixed(Target::All) => Ok(dice.shuffle_ranks(self.node_count)),
-                _ => Err(BadFault::Rule(
+                _ => Err(InvalidFault::Rule(
                     "a ring consists of all nodes, so it takes no target",
                 )),
             };
@@ -318,15 +318,17 @@ fn dice_for_stream(seed: u64, stream: usize) -> Dice {
 }
 
 /// Returns the action of a fault, with a new seed if it needs one.
-fn draw_action(fault: &Fault, dice: &mut Dice) -> Result<Action, BadFault> {
+fn draw_action(fault: &Fault, dice: &mut Dice) -> Result<Action, InvalidFault> {
     if fault.stops_node && fault.custom.is_none() {
-        return Err(BadFault::Rule(
+        return Err(InvalidFault::Rule(
             "only `Fault::custom(..)` takes `stops_node()`",
         ));
     }
     if fault.is_torn {
         if fault.action != Action::PowerOff {
-            return Err(BadFault::Rule("only `Fault::power_off()` can be `torn()`"));
+            return Err(InvalidFault::Rule(
+                "only `Fault::power_off()` can be `torn()`",
+            ));
         }
         return Ok(Action::TornPowerOff(dice.step_seed()));
     }
@@ -339,10 +341,10 @@ fn draw_action(fault: &Fault, dice: &mut Dice) -> Result<Action, BadFault> {
 }
 
 /// Returns the trigger of a fault with a drawn delay, or `None` for a timed fault.
-fn draw_delay(fault: &Fault, dice: &mut Dice) -> Result<Option<Trigger>, BadFault> {
+fn draw_delay(fault: &Fault, dice: &mut Dice) -> Result<Option<Trigger>, InvalidFault> {
     let Some(event) = &fault.event else {
         if fault.delay.is_some() {
-            return Err(BadFault::Rule(
+            return Err(InvalidFault::Rule(
                 "`after(..)` needs `when(..)` or `when_synced(..)`",
             ));
         }

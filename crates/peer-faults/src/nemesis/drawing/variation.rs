@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use super::guide::{FaultKind, Guide};
 use super::spec::{DEFAULT_LASTING, DrawError, ScheduleSpec, millis};
-use crate::nemesis::bad_fault::BadFault;
+use crate::nemesis::bad_fault::InvalidFault;
 use crate::nemesis::dice::Dice;
 use crate::nemesis::fault::{Aim, Fault};
 use crate::nemesis::schedule::{Action, Event, Schedule, Step, Target};
@@ -78,7 +78,7 @@ pub(crate) fn draw(
     duration: Duration,
     additions: Additions,
     guide: Option<&mut Guide>,
-    check: impl Fn(&Step) -> Result<(), BadFault>,
+    check: impl Fn(&Step) -> Result<(), InvalidFault>,
 ) -> Result<Schedule, DrawError> {
     let mut variation = Variation {
         spec,
@@ -118,8 +118,8 @@ fn destructive_actions(spec: &ScheduleSpec) -> Vec<String> {
 /// `torn()` fault is a plain power loss, while that of its steps is a torn one.
 fn untorn_name(action: &Action) -> String {
     match action {
-        Action::TornPowerOff(_) => Action::PowerOff.configured(),
-        action => action.configured(),
+        Action::TornPowerOff(_) => Action::PowerOff.configured_name(),
+        action => action.configured_name(),
     }
 }
 

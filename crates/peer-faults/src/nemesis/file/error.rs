@@ -2,7 +2,7 @@
 
 use peer_base::text::truncate;
 
-use crate::nemesis::bad_fault::BadFault;
+use crate::nemesis::bad_fault::InvalidFault;
 use crate::nemesis::schedule::{HEADER, VERSIONS};
 use crate::nemesis::words::QuoteError;
 
@@ -51,7 +51,7 @@ pub(crate) enum LineError {
     #[error(transparent)]
     Quote(#[from] QuoteError),
     #[error(transparent)]
-    Fault(#[from] BadFault),
+    Fault(#[from] InvalidFault),
 }
 
 impl LineError {

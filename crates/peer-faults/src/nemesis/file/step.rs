@@ -11,15 +11,17 @@
 
 use std::time::Duration;
 
-use peer_disk::Moment;
+use peer_disk::SyncMoment;
 use peer_report::facts::clock_fault::ClockFault;
 
 use super::error::LineError;
 use super::values::{
     parse_duration, take_duration, take_rate, take_seed, take_share, take_unlimited_duration,
 };
-use crate::nemesis::bad_fault::BadFault;
-use crate::nemesis::schedule::{Action, Event, Harm, Holder, Step, Target, Trigger, is_role};
+use crate::nemesis::bad_fault::InvalidFault;
+use crate::nemesis::schedule::{
+    Action, DamageKind, Event, RoleHolder, Step, Target, Trigger, is_role_name,
+};
 use crate::nemesis::words::{self, Word};
 
 /// Parses a fault line without its `start`. The step begins at `at`.
@@ -114,8 +116,8 @@ fn take_action(name: &str, arguments: &mut &[&str], line: &[Word]) -> Result<Act
         "set_back_clock" => clock_action(ClockFault::SetBack(take_unlimited_duration(arguments)?))?,
         "drift_clock" => clock_action(ClockFault::Drift(take_rate(arguments)?))?,
         "strobe_clock" => clock_action(take_strobe(arguments)?)?,
-        "flip_bit" => take_damage(Harm::FlipBit, arguments, line)?,
-        "truncate" => take_damage(Harm::Truncate, arguments, line)?,
+        "flip_bit" => take_damage(DamageKind::FlipBit, arguments, line)?,
+        "truncate" => take_damage(DamageKind::Truncate, arguments, line)?,
         "custom" => take_custom(arguments, line)?,
         _ => {
             let rule = "a line must begin with wait, kill, pause, slow SHARE, power_off, \
@@ -131,8 +133,8 @@ fn take_action(name: &str, arguments: &mut &[&str], line: &[Word]) -> Result<Act
 }
 
 /// Returns the action for a clock fault whose values are within their limits.
-fn clock_action(fault: ClockFault) -> Result<Action, BadFault> {
-    fault.check().map_err(BadFault::Clock)?;
+fn clock_action(fault: ClockFault) -> Result<Action, InvalidFault> {
+    fault.check().map_err(InvalidFault::Clock)?;
     Ok(Action::Clock(fault))
 }
 
@@ -150,7 +152,11 @@ fn take_strobe(arguments: &mut &[&str]) -> Result<ClockFault, LineError> {
 }
 
 /// Takes the arguments of `flip_bit SEED PATTERN` or `truncate SEED PATTERN`.
-fn take_damage(harm: Harm, arguments: &mut &[&str], line: &[Word]) -> Result<Action, LineError> {
+fn take_damage(
+    harm: DamageKind,
+    arguments: &mut &[&str],
+    line: &[Word],
+) -> Result<Action, LineError> {
     let seed = take_seed(arguments, "the pattern")?;
     arguments.split_off_first().ok_or(LineError::Rule(
         "a pattern such as `\"*.log\"` must follow the seed",
@@ -186,7 +192,7 @@ fn parse_target(words: &[&str], action: &Action) -> Result<Target, LineError> {
     match words {
         ["all"] => Ok(Target::All),
         ["same", "node" | "nodes"] => Ok(Target::Same),
-        [name] if is_role(name) => Ok(Target::Role((*name).to_owned())),
+        [name] if is_role_name(name) => Ok(Target::Role((*name).to_owned())),
         _ => {
             let mut ranks = parse_ranks(words)?;
             // The order of the ranks matters only in a ring.
@@ -242,12 +248,13 @@ fn parse_trigger(clause: &[Word]) -> Result<Trigger, LineError> {
             ));
         }
         ["synced", _pattern, rest @ ..] => {
-            (Event::Sync(Moment::After, clause[1].text.clone()), rest)
+            (Event::Sync(SyncMoment::After, clause[1].text.clone()), rest)
         }
         // Without a pattern, `syncing` is the text of a log line, as it is in version 4.
-        ["syncing", pattern, rest @ ..] if *pattern != "after" => {
-            (Event::Sync(Moment::Before, clause[1].text.clone()), rest)
-        }
+        ["syncing", pattern, rest @ ..] if *pattern != "after" => (
+            Event::Sync(SyncMoment::Before, clause[1].text.clone()),
+            rest,
+        ),
         [_text, rest @ ..] => (Event::Line(clause[0].text.clone()), rest),
     };
 
@@ -269,7 +276,7 @@ fn parse_trigger(clause: &[Word]) -> Result<Trigger, LineError> {
 }
 
 /// Parses the words after `where`, such as `leader is 2 and spare is 0`.
-fn parse_holders(words: &[&str]) -> Result<Vec<Holder>, LineError> {
+fn parse_holders(words: &[&str]) -> Result<Vec<RoleHolder>, LineError> {
     let malformed = || {
         let rule = "roles and ranks must follow `where`, as in `leader is 2 and spare is 0`";
         LineError::bad_value(rule, &words.join(" "))
@@ -281,10 +288,10 @@ fn parse_holders(words: &[&str]) -> Result<Vec<Holder>, LineError> {
         let [role, "is", rank, rest @ ..] = remaining else {
             return Err(malformed());
         };
-        if !is_role(role) {
+        if !is_role_name(role) {
             return Err(malformed());
         }
-        holders.push(Holder {
+        holders.push(RoleHolder {
             role: (*role).to_owned(),
             rank: rank.parse().map_err(|_| malformed())?,
         });

@@ -22,11 +22,11 @@ pub(crate) enum Stage {
 
 /// The state of one fault on the board.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Entry {
+pub(crate) struct BoardEntry {
     pub(super) stage: Stage,
     pub(crate) is_custom: bool,
     /// The rank of the node whose event has triggered the fault. Such a fault ends by itself.
-    pub(crate) source: Option<usize>,
+    pub(crate) trigger_rank: Option<usize>,
     /// Whether the fault has found nothing to act on.
     pub(super) is_idle: bool,
     /// Whether the fault may end once it has lasted for its duration.
@@ -37,12 +37,12 @@ pub(crate) struct Entry {
 
 /// The faults, by the index of their steps.
 #[derive(Debug, Default)]
-pub(crate) struct Faults(pub(crate) BTreeMap<usize, Entry>);
+pub(crate) struct ActiveFaults(pub(crate) BTreeMap<usize, BoardEntry>);
 
-impl Faults {
+impl ActiveFaults {
     /// Returns the faults that have an effect now.
     pub(crate) fn in_effect(&self) -> BTreeSet<usize> {
-        let has_effect = |entry: &Entry| entry.stage <= Stage::InEffect && !entry.is_idle;
+        let has_effect = |entry: &BoardEntry| entry.stage <= Stage::InEffect && !entry.is_idle;
         self.0
             .iter()
             .filter(|(_, entry)| has_effect(entry))
@@ -55,18 +55,19 @@ impl Faults {
     pub(crate) fn lingering<'a>(
         &'a self,
         ongoing: &'a BTreeSet<usize>,
-    ) -> impl Iterator<Item = &'a Entry> {
+    ) -> impl Iterator<Item = &'a BoardEntry> {
         self.0
             .iter()
-            .filter(|(step, entry)| !ongoing.contains(step) && entry.source.is_none())
+            .filter(|(step, entry)| !ongoing.contains(step) && entry.trigger_rank.is_none())
             .map(|(_, entry)| entry)
     }
 
     /// Whether the next fault may begin although some of the lingering faults are not healed. It
     /// may begin while a node boots. But a custom fault follows another custom fault only after the
     /// nodes of that one are back, as membership changes require.
-    pub(crate) fn admit(&self, ongoing: &BTreeSet<usize>, is_custom: bool) -> bool {
-        let is_triggered_custom = |entry: &Entry| entry.is_custom && entry.source.is_some();
+    pub(crate) fn may_begin_next(&self, ongoing: &BTreeSet<usize>, is_custom: bool) -> bool {
+        let is_triggered_custom =
+            |entry: &BoardEntry| entry.is_custom && entry.trigger_rank.is_some();
         if is_custom && self.0.values().any(is_triggered_custom) {
             return false;
         }
@@ -78,21 +79,21 @@ impl Faults {
     }
 }
 
-/// Holds the [`Faults`], and wakes the futures that wait for a change of them.
-pub(crate) struct Board(watch::Sender<Faults>);
+/// Holds the [`ActiveFaults`], and wakes the futures that wait for a change of them.
+pub(crate) struct Board(watch::Sender<ActiveFaults>);
 
 impl Default for Board {
     fn default() -> Self {
-        Self(watch::Sender::new(Faults::default()))
+        Self(watch::Sender::new(ActiveFaults::default()))
     }
 }
 
 impl Board {
-    pub(crate) fn read<T>(&self, read: impl FnOnce(&Faults) -> T) -> T {
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&ActiveFaults) -> T) -> T {
         read(&self.0.borrow())
     }
 
-    pub(crate) async fn until(&self, condition: impl FnMut(&Faults) -> bool) {
+    pub(crate) async fn until(&self, condition: impl FnMut(&ActiveFaults) -> bool) {
         // The wait cannot fail, because `self` is the sender.
         let _ = self.0.subscribe().wait_for(condition).await;
     }
@@ -103,14 +104,14 @@ impl Board {
 
     /// Waits until the fault of `step` has been injected, or has left the board.
     pub(crate) async fn until_begun(&self, step: usize) {
-        let has_begun = |entry: &Entry| entry.stage > Stage::Beginning;
+        let has_begun = |entry: &BoardEntry| entry.stage > Stage::Beginning;
         self.until(|faults| faults.0.get(&step).is_none_or(has_begun))
             .await;
     }
 
     /// Waits until the fault of `step` is released, or has left the board.
     pub(super) async fn until_released(&self, step: usize) {
-        let is_released = |entry: &Entry| entry.is_released;
+        let is_released = |entry: &BoardEntry| entry.is_released;
         self.until(|faults| faults.0.get(&step).is_none_or(is_released))
             .await;
     }
@@ -127,10 +128,10 @@ impl Board {
     /// Adds a fault that is about to begin. `source` is the rank of the node whose event has
     /// triggered it.
     pub(crate) fn add(&self, step: usize, is_custom: bool, source: Option<usize>) {
-        let entry = Entry {
+        let entry = BoardEntry {
             stage: Stage::Beginning,
             is_custom,
-            source,
+            trigger_rank: source,
             is_idle: false,
             // A triggered fault ends by itself.
             is_released: source.is_some(),
@@ -152,7 +153,7 @@ impl Board {
     }
 
     /// Changes the entry of `step`, if it is on the board.
-    pub(crate) fn change(&self, step: usize, change: impl FnOnce(&mut Entry)) {
+    pub(crate) fn change(&self, step: usize, change: impl FnOnce(&mut BoardEntry)) {
         self.0.send_modify(|faults| {
             if let Some(entry) = faults.0.get_mut(&step) {
                 change(entry);
@@ -160,7 +161,7 @@ impl Board {
         });
     }
 
-    pub(crate) fn change_all(&self, mut change: impl FnMut(usize, &mut Entry)) {
+    pub(crate) fn change_all(&self, mut change: impl FnMut(usize, &mut BoardEntry)) {
         self.0.send_modify(|faults| {
             for (step, entry) in &mut faults.0 {
                 change(*step, entry);
@@ -188,7 +189,7 @@ mod tests {
             board.add(1, was_custom, None);
             board.change(1, |entry| entry.stage = stage);
             assert_eq!(
-                board.read(|faults| faults.admit(&[0].into(), is_custom)),
+                board.read(|faults| faults.may_begin_next(&[0].into(), is_custom)),
                 may_begin,
                 "{stage:?}"
             );

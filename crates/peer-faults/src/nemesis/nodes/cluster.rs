@@ -9,8 +9,8 @@ use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::Scope;
 
 use super::{damage, triggers};
-use crate::nemesis::bad_fault::BadFault;
-use crate::nemesis::custom::Customs;
+use crate::nemesis::bad_fault::InvalidFault;
+use crate::nemesis::custom::CustomFaults;
 use crate::nemesis::schedule::{Action, Event, Step, Target};
 use crate::network::{Net, NetFault};
 
@@ -18,7 +18,7 @@ pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Peer>,
     pub(crate) scope: Scope,
     pub(crate) net: Option<Net>,
-    pub(in crate::nemesis) customs: Customs,
+    pub(in crate::nemesis) customs: CustomFaults,
 }
 
 impl Cluster {
@@ -33,7 +33,7 @@ impl Cluster {
     }
 
     /// Returns an error with the reason if the step cannot run on this cluster.
-    pub(crate) fn check(&self, step: &Step) -> Result<(), BadFault> {
+    pub(crate) fn check(&self, step: &Step) -> Result<(), InvalidFault> {
         self.check_ranks(step)?;
         if let Some(event) = step.event() {
             self.check_event(event)?;
@@ -42,12 +42,12 @@ impl Cluster {
         match &step.action {
             Action::Kill | Action::Pause => Ok(()),
             Action::Slow(share) if *share > 0.0 && *share < 1.0 => Ok(()),
-            Action::Slow(_) => Err(BadFault::Rule("the share must be above 0 and below 1")),
+            Action::Slow(_) => Err(InvalidFault::Rule("the share must be above 0 and below 1")),
             Action::PowerOff | Action::TornPowerOff(_) | Action::DelaySyncs(_) => {
                 self.check_disks(&step.target)
             }
             Action::Clock(fault) => {
-                fault.check().map_err(BadFault::Clock)?;
+                fault.check().map_err(InvalidFault::Clock)?;
                 self.check_devices(&step.target, "clock", |node| node.handle.has_clock())
             }
             Action::Custom(name) => {
@@ -68,32 +68,32 @@ impl Cluster {
     }
 
     /// Checks that each rank in the step belongs to a node.
-    fn check_ranks(&self, step: &Step) -> Result<(), BadFault> {
+    fn check_ranks(&self, step: &Step) -> Result<(), InvalidFault> {
         let size = self.nodes.len();
         let holder_ranks = step.holders.iter().map(|holder| &holder.rank);
         let mut ranks = listed_ranks(&step.target).iter().chain(holder_ranks);
         if ranks.any(|rank| *rank >= size) {
-            return Err(BadFault::Rank { highest: size - 1 });
+            return Err(InvalidFault::Rank { highest: size - 1 });
         }
         Ok(())
     }
 
-    fn check_event(&self, event: &Event) -> Result<(), BadFault> {
+    fn check_event(&self, event: &Event) -> Result<(), InvalidFault> {
         match event {
             Event::Line(text) if text.trim().is_empty() || text.contains(['\n', '\r']) => {
-                Err(BadFault::TriggerText(text.clone()))
+                Err(InvalidFault::TriggerText(text.clone()))
             }
             Event::Line(_) => Ok(()),
             Event::Sync(_, pattern) => {
-                triggers::pattern(pattern)?;
+                triggers::parse_sync_pattern(pattern)?;
                 self.check_disks(&Target::Source)
             }
         }
     }
 
-    fn check_network_fault(&self, step: &Step) -> Result<(), BadFault> {
+    fn check_network_fault(&self, step: &Step) -> Result<(), InvalidFault> {
         if self.net.is_none() {
-            return Err(BadFault::Rule("add `network` to `#[peer_test]`"));
+            return Err(InvalidFault::Rule("add `network` to `#[peer_test]`"));
         }
 
         let size = self.nodes.len();
@@ -126,10 +126,10 @@ impl Cluster {
             }
             _ => return Ok(()),
         };
-        Err(BadFault::Rule(broken_rule))
+        Err(InvalidFault::Rule(broken_rule))
     }
 
-    fn check_disks(&self, target: &Target) -> Result<(), BadFault> {
+    fn check_disks(&self, target: &Target) -> Result<(), InvalidFault> {
         self.check_devices(target, "disk", |node| node.handle.has_disk())
     }
 
@@ -140,15 +140,15 @@ impl Cluster {
         target: &Target,
         device: &'static str,
         has_device: fn(&Peer) -> bool,
-    ) -> Result<(), BadFault> {
+    ) -> Result<(), InvalidFault> {
         if !self.nodes.iter().any(has_device) {
-            return Err(BadFault::NoDevices { device });
+            return Err(InvalidFault::NoDevices { device });
         }
 
         for (rank, node) in self.nodes.iter().enumerate() {
             let is_hit = *target == Target::All || listed_ranks(target).contains(&rank);
             if is_hit && !has_device(node) {
-                return Err(BadFault::NoDevice {
+                return Err(InvalidFault::NoDevice {
                     node: display_name(node),
                     rank,
                     device,
@@ -159,21 +159,21 @@ impl Cluster {
     }
 
     /// Checks that each node has a directory on this machine, in which no other node works.
-    fn check_directories(&self) -> Result<(), BadFault> {
+    fn check_directories(&self) -> Result<(), InvalidFault> {
         for node in &self.nodes {
             let name = display_name(node);
             if node.os_pid().is_none() {
-                return Err(BadFault::OtherHost { node: name });
+                return Err(InvalidFault::OtherHost { node: name });
             }
             let Some(directory) = node.handle.own_dir() else {
-                return Err(BadFault::NoDirectory { node: name });
+                return Err(InvalidFault::NoDirectory { node: name });
             };
 
             let sharing_node = self.nodes.iter().find(|other| {
                 !other.handle.is_same_peer(&node.handle) && works_below(other, directory)
             });
             if let Some(other) = sharing_node {
-                return Err(BadFault::SharedDirectory {
+                return Err(InvalidFault::SharedDirectory {
                     node: name,
                     other: display_name(other),
                 });

@@ -7,9 +7,9 @@ use std::{fmt, io};
 
 use glob::{MatchOptions, Pattern};
 
-use crate::nemesis::bad_fault::BadFault;
+use crate::nemesis::bad_fault::InvalidFault;
 use crate::nemesis::dice::Dice;
-use crate::nemesis::schedule::Harm;
+use crate::nemesis::schedule::DamageKind;
 
 const MATCH_OPTIONS: MatchOptions = MatchOptions {
     case_sensitive: true,
@@ -52,9 +52,9 @@ struct Candidates {
 }
 
 /// Compiles a pattern. Fails if it is malformed, or if it points outside the directory.
-pub(crate) fn parse_pattern(text: &str) -> Result<Pattern, BadFault> {
+pub(crate) fn parse_pattern(text: &str) -> Result<Pattern, InvalidFault> {
     if text.starts_with('/') || text.split('/').any(|name| name == "..") {
-        return Err(BadFault::Rule(
+        return Err(InvalidFault::Rule(
             "the pattern must stay in the node's directory, so it cannot begin with `/` or contain \
              `..`",
         ));
@@ -66,11 +66,11 @@ pub(crate) fn parse_pattern(text: &str) -> Result<Pattern, BadFault> {
         .filter(|name| !["", "."].contains(name))
         .collect();
     if names.is_empty() || text.ends_with('/') || text.contains(char::is_control) {
-        return Err(BadFault::Rule(
+        return Err(InvalidFault::Rule(
             "the pattern must name files, as `data/*.log` does",
         ));
     }
-    Pattern::new(&names.join("/")).map_err(|error| BadFault::Pattern(error.msg))
+    Pattern::new(&names.join("/")).map_err(|error| InvalidFault::Pattern(error.msg))
 }
 
 pub(crate) fn matches(pattern: &Pattern, path: &Path) -> bool {
@@ -82,7 +82,7 @@ pub(crate) fn matches(pattern: &Pattern, path: &Path) -> bool {
 pub(super) fn inflict(
     directory: &Path,
     pattern: &Pattern,
-    harm: Harm,
+    harm: DamageKind,
     seed: u64,
 ) -> io::Result<Result<Damage, NoFileFound>> {
     let Candidates { mut files, skipped } = find_candidates(directory, pattern)?;
@@ -93,13 +93,13 @@ pub(super) fn inflict(
     let mut dice = Dice::new(seed);
     let (path, metadata) = dice.take(&mut files);
     let length = metadata.len();
-    let byte = dice.share_of(length);
+    let byte = dice.scaled_below(length);
     let change = match harm {
-        Harm::FlipBit => FileChange::Flipped {
+        DamageKind::FlipBit => FileChange::Flipped {
             byte,
             bit: dice.below(8),
         },
-        Harm::Truncate => FileChange::Truncated { to: byte },
+        DamageKind::Truncate => FileChange::Truncated { to: byte },
     };
 
     apply(&directory.join(&path), &metadata, change).map_err(with_path(&path))?;

@@ -8,13 +8,13 @@ use peer_node::diag::error::{DetailedKind, Error};
 use peer_report::facts::disk::loss::PowerLoss;
 
 use super::damage::{Damage, NoFileFound};
-use crate::nemesis::schedule::{Step, listed};
+use crate::nemesis::schedule::{Step, list_faults};
 
 /// How many damaged files an error lists, and how many lost files of each node.
 const MAX_LISTED_FILES: usize = 5;
 
 /// Creates an error of the nemesis itself.
-pub(crate) fn error(kind: DetailedKind, what: impl Into<String>) -> Error {
+pub(crate) fn nemesis_error(kind: DetailedKind, what: impl Into<String>) -> Error {
     Error::new(kind, "the nemesis", what)
 }
 
@@ -28,17 +28,17 @@ struct NodeEffect<T> {
 /// What all power losses have found: whether any affected node had files, and whether any had
 /// synced.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Losses {
+pub(crate) struct PowerLossSummary {
     pub(crate) had_files: bool,
     pub(crate) had_syncs: bool,
 }
 
-pub(crate) struct Evidence<'a> {
+pub(crate) struct FaultEvidence<'a> {
     steps: &'a [Step],
     /// The steps of the current episode, or of the last one, each as it was played.
     episode: BTreeMap<usize, Step>,
     /// `None` until the first power loss.
-    pub(crate) losses: Option<Losses>,
+    pub(crate) power_losses: Option<PowerLossSummary>,
     /// The power losses of the last episode that had any.
     last_losses: Vec<NodeEffect<PowerLoss>>,
     damages: Vec<NodeEffect<Damage>>,
@@ -53,12 +53,12 @@ enum FileSearch {
     Failed(NodeEffect<NoFileFound>),
 }
 
-impl<'a> Evidence<'a> {
+impl<'a> FaultEvidence<'a> {
     pub(crate) fn new(steps: &'a [Step]) -> Self {
         Self {
             steps,
             episode: BTreeMap::new(),
-            losses: None,
+            power_losses: None,
             last_losses: Vec::new(),
             damages: Vec::new(),
             file_searches: BTreeMap::new(),
@@ -66,7 +66,7 @@ impl<'a> Evidence<'a> {
     }
 
     /// Records that the step `index` has begun. `played` is that step with the nodes that it hits.
-    pub(crate) fn began(&mut self, index: usize, played: Step, opens_episode: bool) {
+    pub(crate) fn record_begin(&mut self, index: usize, played: Step, opens_episode: bool) {
         if opens_episode {
             self.episode.clear();
         }
@@ -74,7 +74,7 @@ impl<'a> Evidence<'a> {
     }
 
     pub(super) fn record_power_loss(&mut self, step: usize, node: &str, loss: PowerLoss) {
-        let losses = self.losses.get_or_insert_default();
+        let losses = self.power_losses.get_or_insert_default();
         losses.had_files |= loss.had_files();
         losses.had_syncs |= loss.has_synced;
 
@@ -93,7 +93,7 @@ impl<'a> Evidence<'a> {
         node: &str,
         result: Result<Damage, NoFileFound>,
     ) {
-        let fault = self.steps[step].action.configured();
+        let fault = self.steps[step].action.configured_name();
         let node = node.to_owned();
         let has_succeeded = matches!(self.file_searches.get(&fault), Some(FileSearch::Succeeded));
 
@@ -112,8 +112,8 @@ impl<'a> Evidence<'a> {
     }
 
     /// Lists the faults of the current or last episode. Returns `None` before the first fault.
-    pub(crate) fn episode(&self) -> Option<String> {
-        (!self.episode.is_empty()).then(|| listed(self.episode_steps()))
+    pub(crate) fn describe_episode(&self) -> Option<String> {
+        (!self.episode.is_empty()).then(|| list_faults(self.episode_steps()))
     }
 
     pub(crate) fn episode_steps(&self) -> impl Iterator<Item = &Step> {
@@ -149,7 +149,7 @@ impl<'a> Evidence<'a> {
         if self.episode.len() <= 1 {
             return error;
         }
-        let faults = listed(self.episode_steps());
+        let faults = list_faults(self.episode_steps());
         error.note(&format!("the last overlapping faults: {faults}"))
     }
 
@@ -188,7 +188,7 @@ impl<'a> Evidence<'a> {
                 );
                 let hint = "the pattern is relative to the node's directory, and `*` matches no \
                             `/`; begin it with `**/` to search all subdirectories";
-                return Err(error(DetailedKind::Returned, what).hint(hint));
+                return Err(nemesis_error(DetailedKind::Returned, what).hint(hint));
             }
         }
         Ok(())

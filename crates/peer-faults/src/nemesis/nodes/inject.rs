@@ -29,8 +29,8 @@ use tokio::sync::watch;
 use super::board::{Board, Stage};
 use super::cluster::Cluster;
 use super::controller::{NodeController, NotHealed};
-use super::evidence::{Evidence, error};
-use crate::nemesis::schedule::{Action, Schedule, Step, Target, listed};
+use super::evidence::{FaultEvidence, nemesis_error};
+use crate::nemesis::schedule::{Action, Schedule, Step, Target, list_faults};
 use crate::network::NetFault;
 
 pub(crate) struct Injector<'a> {
@@ -48,7 +48,7 @@ pub(crate) struct Injector<'a> {
     /// The steps that have been on the board together with another one.
     overlapped: RefCell<BTreeSet<usize>>,
     pub(crate) board: Board,
-    pub(crate) evidence: RefCell<Evidence<'a>>,
+    pub(crate) evidence: RefCell<FaultEvidence<'a>>,
 }
 
 /// Whether a fault has found anything to act on.
@@ -82,7 +82,7 @@ impl<'a> Injector<'a> {
             controllers,
             overlapped: RefCell::default(),
             board: Board::default(),
-            evidence: RefCell::new(Evidence::new(&schedule.steps)),
+            evidence: RefCell::new(FaultEvidence::new(&schedule.steps)),
         }
     }
 
@@ -187,8 +187,8 @@ impl<'a> Injector<'a> {
         let result = match &step.action {
             Action::Custom(name) => {
                 let custom = self.cluster.customs.named(name);
-                let custom =
-                    custom.map_err(|why| error(DetailedKind::BadOption, why.to_string()))?;
+                let custom = custom
+                    .map_err(|why| nemesis_error(DetailedKind::BadOption, why.to_string()))?;
                 self.run_custom(index, custom, &targets, took_effect).await
             }
             Action::Slow(share) => self.run_slow(index, *share, &targets, took_effect).await,
@@ -327,7 +327,7 @@ impl<'a> Injector<'a> {
 
     /// `indexes` has the steps whose effect remains.
     fn healing_error(&self, indexes: &[usize], error: Error) -> Error {
-        let steps = listed(indexes.iter().map(|index| &self.steps[*index]));
+        let steps = list_faults(indexes.iter().map(|index| &self.steps[*index]));
         error.context(format!("the nemesis could not heal {steps}"))
     }
 }

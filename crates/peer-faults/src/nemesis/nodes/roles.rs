@@ -15,8 +15,8 @@ use peer_runtime::scope::eventually;
 use tokio::sync::Mutex;
 
 use super::board::Board;
-use crate::nemesis::bad_fault::BadFault;
-use crate::nemesis::schedule::{Holder, is_role};
+use crate::nemesis::bad_fault::InvalidFault;
+use crate::nemesis::schedule::{RoleHolder, is_role_name};
 
 /// How long a fault waits for a single lookup of a role that it only records.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
@@ -24,21 +24,21 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
 const ASSUMED_ROLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Makes one attempt to find the node with a role.
-pub(crate) type Finder<'a> =
+pub(crate) type RoleFinder<'a> =
     Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<Peer, String>> + 'a>> + 'a>;
 
 #[derive(Default)]
 pub(crate) struct Roles<'a> {
-    finders: Vec<(String, Finder<'a>)>,
+    finders: Vec<(String, RoleFinder<'a>)>,
     /// Locked during each call of a finder, because the finders may share a connection.
     finder_lock: Mutex<()>,
     /// The roles that were looked up, in lower case, each with whether it ever had a node.
-    pub(crate) asked: RefCell<BTreeMap<String, bool>>,
+    pub(crate) was_found: RefCell<BTreeMap<String, bool>>,
 }
 
 impl<'a> Roles<'a> {
     /// Adds a role, in place of an earlier one with the same name.
-    pub(crate) fn define(&mut self, role: &str, finder: Finder<'a>) {
+    pub(crate) fn define(&mut self, role: &str, finder: RoleFinder<'a>) {
         self.finders
             .retain(|(name, _)| !name.eq_ignore_ascii_case(role));
         self.finders.push((role.to_owned(), finder));
@@ -49,12 +49,12 @@ impl<'a> Roles<'a> {
         self.finders
             .iter()
             .map(|(name, _)| &**name)
-            .filter(|name| is_role(name))
+            .filter(|name| is_role_name(name))
     }
 
-    pub(crate) fn finder(&self, role: &str) -> Result<&Finder<'a>, BadFault> {
-        if !is_role(role) {
-            return Err(BadFault::RoleName(role.to_owned()));
+    pub(crate) fn finder(&self, role: &str) -> Result<&RoleFinder<'a>, InvalidFault> {
+        if !is_role_name(role) {
+            return Err(InvalidFault::RoleName(role.to_owned()));
         }
 
         let found = self
@@ -63,7 +63,7 @@ impl<'a> Roles<'a> {
             .find(|(name, _)| name.eq_ignore_ascii_case(role));
         match found {
             Some((_, finder)) => Ok(finder),
-            None => Err(BadFault::UnknownRole {
+            None => Err(InvalidFault::UnknownRole {
                 role: role.to_owned(),
                 known: self.names().map(str::to_owned).collect(),
             }),
@@ -74,11 +74,14 @@ impl<'a> Roles<'a> {
     async fn find(&self, role: &str) -> Result<Peer, String> {
         let _locked = self.finder_lock.lock().await;
         let key = role.to_ascii_lowercase();
-        self.asked.borrow_mut().entry(key.clone()).or_insert(false);
+        self.was_found
+            .borrow_mut()
+            .entry(key.clone())
+            .or_insert(false);
 
         let finder = self.finder(role).map_err(|why| why.to_string())?;
         let node = finder().await?;
-        self.asked.borrow_mut().insert(key, true);
+        self.was_found.borrow_mut().insert(key, true);
         Ok(node)
     }
 
@@ -91,7 +94,7 @@ impl<'a> Roles<'a> {
 
     /// Returns the node that has `role`, or else why the last attempt failed. `limit` counts only
     /// while no fault is on the board, because a fault may keep the role vacant.
-    pub(crate) async fn holder(
+    pub(crate) async fn wait_for_holder(
         &self,
         role: &str,
         board: &Board,
@@ -122,7 +125,11 @@ impl<'a> Roles<'a> {
 
     /// Returns the roles that have a node now, other than the role `known`. Asks once for each, but
     /// waits a little for those in `assumed`.
-    pub(crate) async fn holders(&self, known: &str, assumed: &[Holder]) -> Vec<(String, Peer)> {
+    pub(crate) async fn find_other_holders(
+        &self,
+        known: &str,
+        assumed: &[RoleHolder],
+    ) -> Vec<(String, Peer)> {
         let mut holders = Vec::new();
         for role in self.names() {
             if role.eq_ignore_ascii_case(known) {
@@ -144,7 +151,7 @@ impl<'a> Roles<'a> {
     }
 }
 
-fn find_holder<'a>(holders: &'a [Holder], role: &str) -> Option<&'a Holder> {
+fn find_holder<'a>(holders: &'a [RoleHolder], role: &str) -> Option<&'a RoleHolder> {
     holders
         .iter()
         .find(|holder| holder.role.eq_ignore_ascii_case(role))
@@ -159,11 +166,11 @@ fn find_holder<'a>(holders: &'a [Holder], role: &str) -> Option<&'a Holder> {
 /// ```text
 /// the leader was 0, and is now 2:   0 -> 2   1 -> 1   2 -> 0
 /// ```
-pub(crate) fn recast(
+pub(crate) fn translate_ranks(
     ranks: &[usize],
     node_count: usize,
-    assumed: &[Holder],
-    actual: &[Holder],
+    assumed: &[RoleHolder],
+    actual: &[RoleHolder],
 ) -> Vec<usize> {
     // This permutation has the actual rank for each recorded rank.
     let mut translation: Vec<usize> = (0..node_count).collect();
@@ -191,11 +198,11 @@ mod tests {
     use super::*;
 
     /// Makes the first rank the leader, and the second the spare.
-    fn holders(ranks: &[usize]) -> Vec<Holder> {
+    fn holders(ranks: &[usize]) -> Vec<RoleHolder> {
         ["leader", "spare"]
             .iter()
             .zip(ranks)
-            .map(|(role, rank)| Holder {
+            .map(|(role, rank)| RoleHolder {
                 role: (*role).into(),
                 rank: *rank,
             })
@@ -207,7 +214,7 @@ mod tests {
         let ranks = [0, 1];
         for then in 0..4 {
             for now in 0..4 {
-                let hit = recast(&ranks, 4, &holders(&[then]), &holders(&[now]));
+                let hit = translate_ranks(&ranks, 4, &holders(&[then]), &holders(&[now]));
                 assert_eq!(
                     (hit.contains(&now), hit[0] != hit[1]),
                     (ranks.contains(&then), true),
@@ -220,16 +227,19 @@ mod tests {
     #[test]
     fn each_role_is_followed_unless_it_is_vacant_or_disagrees() {
         assert_eq!(
-            recast(&[0, 1, 2], 3, &holders(&[0, 1]), &holders(&[1, 2])),
+            translate_ranks(&[0, 1, 2], 3, &holders(&[0, 1]), &holders(&[1, 2])),
             [1, 2, 0]
         );
         assert_eq!(
-            recast(&[0, 1, 2], 3, &holders(&[0, 1]), &holders(&[])),
+            translate_ranks(&[0, 1, 2], 3, &holders(&[0, 1]), &holders(&[])),
             [0, 1, 2]
         );
-        assert_eq!(recast(&[0], 3, &holders(&[0, 0]), &holders(&[1, 2])), [1]);
         assert_eq!(
-            recast(&[0, 1], 3, &holders(&[0, 1]), &holders(&[2, 2])),
+            translate_ranks(&[0], 3, &holders(&[0, 0]), &holders(&[1, 2])),
+            [1]
+        );
+        assert_eq!(
+            translate_ranks(&[0, 1], 3, &holders(&[0, 1]), &holders(&[2, 2])),
             [2, 1]
         );
     }

@@ -21,25 +21,25 @@ use std::time::Instant;
 use glob::Pattern;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
-use peer_disk::{Device, Moment, SyncHold};
+use peer_disk::{Device, SyncHold, SyncMoment};
 use peer_runtime::control::peer::Peer;
 use tokio::sync::mpsc;
 
-use super::board::Faults;
+use super::board::ActiveFaults;
 use super::damage;
 use crate::disk;
-use crate::nemesis::bad_fault::BadFault;
+use crate::nemesis::bad_fault::InvalidFault;
 use crate::nemesis::schedule::{Action, Event, Step};
 
 /// What a node has just done.
 #[derive(Clone, Copy)]
-pub(crate) enum Sign<'a> {
+pub(crate) enum NodeEvent<'a> {
     Line(&'a str),
-    Sync(Moment, &'a Path),
+    Sync(SyncMoment, &'a Path),
 }
 
 /// The node and the time of a sign.
-pub(crate) struct Source {
+pub(crate) struct EventSource {
     pub(crate) rank: usize,
     pub(crate) at: Instant,
     /// Set if the sign is a sync that an armed step wants to hold. It waits until this is dropped.
@@ -49,7 +49,7 @@ pub(crate) struct Source {
 /// Selects the syncs that fire a step.
 #[derive(Clone)]
 pub(crate) struct SyncFilter {
-    moment: Moment,
+    moment: SyncMoment,
     pattern: Pattern,
 }
 
@@ -62,24 +62,24 @@ impl SyncFilter {
         Some(Self {
             moment: *moment,
             // The pattern is valid, because it was checked with its step.
-            pattern: pattern(text).ok()?,
+            pattern: parse_sync_pattern(text).ok()?,
         })
     }
 
-    fn matches(&self, moment: Moment, path: &Path) -> bool {
+    fn matches(&self, moment: SyncMoment, path: &Path) -> bool {
         self.moment == moment && damage::matches(&self.pattern, path)
     }
 }
 
 /// The syncs that the armed steps hold. The threads of the disks read this list.
-pub(crate) type Wanted = Arc<Mutex<Vec<SyncFilter>>>;
+pub(crate) type WantedSyncs = Arc<Mutex<Vec<SyncFilter>>>;
 
 /// The steps that wait for their events.
-pub(crate) struct Armed<'a> {
+pub(crate) struct ArmedSteps<'a> {
     steps: &'a [Step],
     /// The oldest step is first.
     waiting: Vec<WaitingStep>,
-    pub(crate) wanted: Wanted,
+    pub(crate) wanted: WantedSyncs,
 }
 
 struct WaitingStep {
@@ -88,7 +88,7 @@ struct WaitingStep {
     sync_filter: Option<SyncFilter>,
 }
 
-impl<'a> Armed<'a> {
+impl<'a> ArmedSteps<'a> {
     pub(crate) fn new(steps: &'a [Step]) -> Self {
         Self {
             steps,
@@ -131,9 +131,9 @@ impl<'a> Armed<'a> {
     /// Removes and returns the oldest step that a sign of the node with the rank `source` fires.
     pub(crate) fn fire(
         &mut self,
-        sign: Sign<'_>,
+        sign: NodeEvent<'_>,
         source: usize,
-        board: &Faults,
+        board: &ActiveFaults,
         can_hit: impl Fn(&Step) -> bool,
     ) -> Option<usize> {
         let position = self.waiting.iter().position(|waiting| {
@@ -146,13 +146,13 @@ impl<'a> Armed<'a> {
         Some(fired.index)
     }
 
-    fn waits_for(&self, waiting: &WaitingStep, sign: Sign<'_>) -> bool {
+    fn waits_for(&self, waiting: &WaitingStep, sign: NodeEvent<'_>) -> bool {
         match sign {
-            Sign::Line(line) => match self.steps[waiting.index].event() {
+            NodeEvent::Line(line) => match self.steps[waiting.index].event() {
                 Some(Event::Line(text)) => line.contains(text),
                 _ => false,
             },
-            Sign::Sync(moment, path) => waiting
+            NodeEvent::Sync(moment, path) => waiting
                 .sync_filter
                 .as_ref()
                 .is_some_and(|filter| filter.matches(moment, path)),
@@ -161,20 +161,20 @@ impl<'a> Armed<'a> {
 
     /// Whether a fault on the board keeps `step` from firing. That is a fault that the same event
     /// of the same node has triggered. A custom fault also waits for any other custom fault.
-    fn is_blocked(&self, step: &Step, source: usize, board: &Faults) -> bool {
+    fn is_blocked(&self, step: &Step, source: usize, board: &ActiveFaults) -> bool {
         let is_custom = matches!(step.action, Action::Custom(_));
         board.0.iter().any(|(other, entry)| {
             let has_same_cause =
-                entry.source == Some(source) && self.steps[*other].event() == step.event();
+                entry.trigger_rank == Some(source) && self.steps[*other].event() == step.event();
             has_same_cause || (is_custom && entry.is_custom)
         })
     }
 }
 
 /// Parses the pattern of a sync. Unlike a pattern for damage, it can be `.`, the node's directory.
-pub(crate) fn pattern(text: &str) -> Result<Pattern, BadFault> {
+pub(crate) fn parse_sync_pattern(text: &str) -> Result<Pattern, InvalidFault> {
     if text == "." {
-        Pattern::new(text).map_err(|error| BadFault::Pattern(error.msg))
+        Pattern::new(text).map_err(|error| InvalidFault::Pattern(error.msg))
     } else {
         damage::parse_pattern(text)
     }
@@ -183,15 +183,15 @@ pub(crate) fn pattern(text: &str) -> Result<Pattern, BadFault> {
 /// A sync, as the thread of a disk reports it.
 struct ObservedSync {
     path: PathBuf,
-    moment: Moment,
-    source: Source,
+    moment: SyncMoment,
+    source: EventSource,
 }
 
 /// Calls `on_sign` with each line of the nodes, and with each sync if `wanted` is set.
 pub(crate) async fn listen(
     nodes: &[Peer],
-    wanted: Option<Wanted>,
-    on_sign: impl Fn(Sign<'_>, Source),
+    wanted: Option<WantedSyncs>,
+    on_sign: impl Fn(NodeEvent<'_>, EventSource),
 ) -> Infallible {
     let (sender, mut syncs) = mpsc::unbounded_channel();
     let mut line_listeners = Vec::new();
@@ -210,7 +210,7 @@ pub(crate) async fn listen(
             Some(never) = io_thread::next_completed(&mut line_listeners) => return never,
             Some(sync) = syncs.recv() => sync,
         };
-        on_sign(Sign::Sync(sync.moment, &sync.path), sync.source);
+        on_sign(NodeEvent::Sync(sync.moment, &sync.path), sync.source);
     }
 }
 
@@ -219,7 +219,7 @@ pub(crate) async fn listen(
 fn follow_syncs(
     device: &Device,
     rank: usize,
-    wanted: Wanted,
+    wanted: WantedSyncs,
     sender: mpsc::UnboundedSender<ObservedSync>,
 ) {
     device.follow_syncs(Box::new(move |path, moment, hold| {
@@ -230,7 +230,7 @@ fn follow_syncs(
         let sync = ObservedSync {
             path: path.to_owned(),
             moment,
-            source: Source {
+            source: EventSource {
                 rank,
                 at: Instant::now(),
                 hold: is_wanted.then(|| Arc::clone(hold)),
@@ -240,9 +240,13 @@ fn follow_syncs(
     }));
 }
 
-async fn follow_lines(node: &Peer, rank: usize, on_sign: &impl Fn(Sign<'_>, Source)) -> Infallible {
+async fn follow_lines(
+    node: &Peer,
+    rank: usize,
+    on_sign: &impl Fn(NodeEvent<'_>, EventSource),
+) -> Infallible {
     let lines = node.handle.follow_lines(|line, at| {
-        let source = Source {
+        let source = EventSource {
             rank,
             at,
             hold: None,
@@ -251,9 +255,9 @@ async fn follow_lines(node: &Peer, rank: usize, on_sign: &impl Fn(Sign<'_>, Sour
         // A trigger matches the text without colours. Only a line that has any is copied for that.
         let has_escape_sequence = line.text().contains('\x1b');
         if has_escape_sequence {
-            on_sign(Sign::Line(&line.plain_text()), source);
+            on_sign(NodeEvent::Line(&line.plain_text()), source);
         } else {
-            on_sign(Sign::Line(line.text()), source);
+            on_sign(NodeEvent::Line(line.text()), source);
         }
     });
     lines.await
@@ -271,8 +275,8 @@ mod tests {
             .steps
     }
 
-    fn armed(steps: &[Step]) -> Armed<'_> {
-        let mut armed = Armed::new(steps);
+    fn armed(steps: &[Step]) -> ArmedSteps<'_> {
+        let mut armed = ArmedSteps::new(steps);
         for index in 0..steps.len() {
             armed.arm(index);
         }
@@ -285,19 +289,19 @@ mod tests {
             "kill it for 1s when Won\npause it for 1s when Won\nkill it for 1s when synced wal/*",
         );
         let mut armed = armed(&steps);
-        let won = Sign::Line("n1: Won election");
-        let synced = |path: &'static str| Sign::Sync(Moment::After, path.as_ref());
-        let syncing = Sign::Sync(Moment::Before, "wal/1".as_ref());
+        let won = NodeEvent::Line("n1: Won election");
+        let synced = |path: &'static str| NodeEvent::Sync(SyncMoment::After, path.as_ref());
+        let syncing = NodeEvent::Sync(SyncMoment::Before, "wal/1".as_ref());
         assert_eq!(armed.wanted.lock().len(), 1);
         let others = [
-            Sign::Line("won wal/1"),
+            NodeEvent::Line("won wal/1"),
             synced("Won"),
             synced("wal/1/2"),
             syncing,
         ];
         let signs = others.into_iter().chain([won, synced("wal/1"), won, won]);
         let fired: Vec<_> = signs
-            .map(|sign| armed.fire(sign, 0, &Faults::default(), |_| true))
+            .map(|sign| armed.fire(sign, 0, &ActiveFaults::default(), |_| true))
             .collect();
         assert_eq!(
             fired,
@@ -312,7 +316,7 @@ mod tests {
             steps("kill it for 1s when a\nkill it for 1s when b\nwait 1s\nkill it for 1s when a");
         let mut armed = armed(&steps);
         let fired = ["a", "a", "b"]
-            .map(|line| armed.fire(Sign::Line(line), 0, &Faults::default(), |_| true));
+            .map(|line| armed.fire(NodeEvent::Line(line), 0, &ActiveFaults::default(), |_| true));
         assert_eq!(fired, [Some(2), None, Some(1)]);
     }
 
@@ -323,7 +327,7 @@ mod tests {
         let mut armed = armed(&steps);
         let board = Board::default();
         let mut fire = |line, source| {
-            board.read(|faults| armed.fire(Sign::Line(line), source, faults, |_| true))
+            board.read(|faults| armed.fire(NodeEvent::Line(line), source, faults, |_| true))
         };
         board.add(fire("a", 0).unwrap(), true, Some(0));
         assert_eq!(

@@ -11,7 +11,7 @@ use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
-use peer_report::foreign::log_shapes::Shape;
+use peer_report::foreign::log_shapes::MessageShape;
 
 /// Enough for thousands of shapes, in a file of at most 512 KiB.
 const SLOT_COUNT: u64 = 1 << 16;
@@ -35,14 +35,14 @@ impl ShapeTable {
         options.open(path).map(Self)
     }
 
-    pub(super) fn insert(&self, shape: Shape) -> io::Result<()> {
+    pub(super) fn insert(&self, shape: MessageShape) -> io::Result<()> {
         for offset in slot_offsets(shape) {
             self.0.write_all_at(&shape.0.to_le_bytes(), offset)?;
         }
         Ok(())
     }
 
-    pub(super) fn contains(&self, shape: Shape) -> bool {
+    pub(super) fn contains(&self, shape: MessageShape) -> bool {
         slot_offsets(shape).into_iter().any(|offset| {
             let mut slot = [0; SLOT_BYTES];
             self.0.read_exact_at(&mut slot, offset).is_ok() && slot == shape.0.to_le_bytes()
@@ -57,7 +57,7 @@ fn nonblocking() -> OpenOptions {
     options
 }
 
-fn slot_offsets(Shape(hash): Shape) -> [u64; 2] {
+fn slot_offsets(MessageShape(hash): MessageShape) -> [u64; 2] {
     [hash, hash >> 32].map(|bits| (bits % SLOT_COUNT) * SLOT_BYTES as u64)
 }
 
@@ -65,8 +65,8 @@ fn slot_offsets(Shape(hash): Shape) -> [u64; 2] {
 mod tests {
     use super::*;
 
-    fn shapes(range: std::ops::Range<u64>) -> impl Iterator<Item = Shape> {
-        range.map(|number| Shape(number.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1))
+    fn shapes(range: std::ops::Range<u64>) -> impl Iterator<Item = MessageShape> {
+        range.map(|number| MessageShape(number.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1))
     }
 
     fn new_path() -> std::path::PathBuf {

@@ -5,8 +5,8 @@ use std::collections::HashSet;
 use std::fmt::Write;
 
 use peer_report::render::palette::Palette;
-use peer_report::render::phrases::seconds;
-use peer_report::render::result::{Rendered, round, word};
+use peer_report::render::phrases::format_seconds;
+use peer_report::render::result::{RenderedReport, describe_round, format_verdict};
 use peer_report::verdict::TestVerdict;
 
 use crate::event::{RunEvent, RunSummary};
@@ -92,7 +92,7 @@ impl HumanReporter {
 
     /// Prints the line or the character of a result, and keeps its failures for the summary. `done`
     /// tests of the run have a result by now.
-    fn print_result(&mut self, result: &Rendered<'_>, done: usize, terminal: &mut Terminal) {
+    fn print_result(&mut self, result: &RenderedReport<'_>, done: usize, terminal: &mut Terminal) {
         let report = result.report;
         let name = &report.name;
         let palette = terminal.palette();
@@ -103,29 +103,30 @@ impl HumanReporter {
         }
 
         if report.verdict.fails() {
-            let text = verbosity::render_for_terminal(report).failure(palette);
+            let text = verbosity::render_for_terminal(report).failure_text(palette);
             self.failures.push(RenderedFailure {
                 name: name.clone(),
                 text: palette.sanitize(&text).into_owned(),
             });
         }
         if let TestVerdict::Flaky { attempt } = report.verdict {
-            let earlier = verbosity::render_for_terminal(report).earlier_text(FLAKY_ATTEMPT_INDENT);
+            let earlier =
+                verbosity::render_for_terminal(report).earlier_attempts_text(FLAKY_ATTEMPT_INDENT);
             let text = format!("    {name} (passed on attempt {attempt})\n{earlier}");
             self.flaky.push(text);
         }
     }
 
-    fn result_line(&self, result: &Rendered<'_>, palette: Palette) -> String {
+    fn result_line(&self, result: &RenderedReport<'_>, palette: Palette) -> String {
         let report = result.report;
-        let verdict = palette.verdict(&report.verdict, word(&report.verdict));
+        let verdict = palette.verdict(&report.verdict, format_verdict(&report.verdict));
 
         let mut line = format!("test {} ... {verdict}", report.name);
-        if let Some(round) = round(report) {
+        if let Some(round) = describe_round(report) {
             let _ = write!(line, " [{round}]");
         }
         if self.shows_times {
-            let _ = write!(line, " <{}>", seconds(result.last.took));
+            let _ = write!(line, " <{}>", format_seconds(result.last_attempt.took));
         }
         line + "\n"
     }
@@ -205,9 +206,9 @@ impl HumanReporter {
         let is_ok = *failed == 0 && !summary.interrupted;
         let palette = terminal.palette();
         let word = if is_ok {
-            palette.good("ok")
+            palette.success("ok")
         } else {
-            palette.bad("FAILED")
+            palette.failure("FAILED")
         };
 
         let took = summary.took.as_secs_f64();

@@ -1,6 +1,6 @@
 //! `--format json`: one line for each event. `docs/src/formats.md` documents the fields.
 
-use peer_report::json::object::Object;
+use peer_report::json::object::JsonObject;
 use peer_report::json::result_json;
 
 use crate::declare::Test;
@@ -15,31 +15,31 @@ use crate::report::terminal::Terminal;
 pub(crate) fn print(message: &ReporterMessage<'_>, terminal: &mut Terminal) {
     let object = match message {
         ReporterMessage::Event(RunEvent::RunStarted { tests, seed, slots }) => {
-            Object::event("suite", "started")
+            JsonObject::event("suite", "started")
                 .with("test_count", *tests)
                 .with_some("shuffle_seed", *seed)
                 .with("slots", *slots)
         }
         ReporterMessage::Event(RunEvent::UnitStarted { running, attempt }) => {
-            Object::event(unit_kind_name(running.kind), "started")
+            JsonObject::event(unit_kind_name(running.kind), "started")
                 .with("name", &*running.name)
                 .with("attempt", *attempt)
         }
         ReporterMessage::Event(RunEvent::UnitWaiting { name, kind, wait }) => {
-            Object::event(unit_kind_name(*kind), "waiting")
+            JsonObject::event(unit_kind_name(*kind), "waiting")
                 .with("name", name.as_str())
                 .with("wait_time", wait.waited.as_secs_f64())
                 .with("slots", wait.wanted)
                 .with("of_slots", wait.total)
         }
-        ReporterMessage::Event(RunEvent::Interrupted) => Object::event("suite", "interrupted"),
+        ReporterMessage::Event(RunEvent::Interrupted) => JsonObject::event("suite", "interrupted"),
         ReporterMessage::Event(RunEvent::Output { name, label, line }) => {
-            Object::event("output", "line")
+            JsonObject::event("output", "line")
                 .with("name", &**name)
                 .with("text", line.as_str())
                 .with_some("label", label.as_deref())
         }
-        ReporterMessage::Event(RunEvent::CampaignUpdated(campaign)) => campaign.json(),
+        ReporterMessage::Event(RunEvent::CampaignUpdated(campaign)) => campaign.to_json(),
         ReporterMessage::Event(RunEvent::RunFinished(summary)) => run_finished(summary),
         ReporterMessage::Event(_) | ReporterMessage::Exit(_) => return,
         ReporterMessage::StillRunning {
@@ -48,20 +48,20 @@ pub(crate) fn print(message: &ReporterMessage<'_>, terminal: &mut Terminal) {
             activity,
         } => {
             let nodes: Vec<_> = activity.nodes.iter().map(node_activity_json).collect();
-            Object::event(unit_kind_name(running.kind), "running")
+            JsonObject::event(unit_kind_name(running.kind), "running")
                 .with("name", running.name.as_str())
                 .with("exec_time", time.as_secs_f64())
                 .with("nodes", nodes)
                 .with_nonempty("barriers", &*activity.barriers)
         }
-        ReporterMessage::Result { result, .. } => result_json::result(result),
+        ReporterMessage::Result { result, .. } => result_json::result_json(result),
     };
-    terminal.print_raw(&object.line());
+    terminal.print_raw(&object.to_line());
 }
 
 /// The JSON object for a node of a running test.
-fn node_activity_json(node: &NodeActivity) -> Object<'_> {
-    Object::default()
+fn node_activity_json(node: &NodeActivity) -> JsonObject<'_> {
+    JsonObject::default()
         .with("name", node.name.as_str())
         .with_some("label", node.label.as_deref())
         .with("state", node.state.as_str())
@@ -69,9 +69,9 @@ fn node_activity_json(node: &NodeActivity) -> Object<'_> {
 }
 
 /// The last event of a run. `measured` is libtest's count of benchmarks, of which there are none.
-pub(super) fn run_finished(summary: &RunSummary) -> Object<'static> {
+pub(super) fn run_finished(summary: &RunSummary) -> JsonObject<'static> {
     let is_ok = summary.failed == 0 && !summary.interrupted;
-    Object::event("suite", if is_ok { "ok" } else { "failed" })
+    JsonObject::event("suite", if is_ok { "ok" } else { "failed" })
         .with("passed", summary.passed)
         .with("failed", summary.failed)
         .with("ignored", summary.ignored)
@@ -96,24 +96,24 @@ pub(crate) fn render_test_list(tests: &[&Test], format: ReportFormat) -> String 
 }
 
 fn render_discovery_events(tests: &[&Test]) -> String {
-    let mut text = Object::event("suite", "discovery").line();
+    let mut text = JsonObject::event("suite", "discovery").to_line();
 
     for test in tests {
-        let discovered = Object::event("test", "discovered")
+        let discovered = JsonObject::event("test", "discovered")
             .with("name", test.path())
             .with("ignore", test.ignore.is_some())
             .with("ignore_message", test.ignore.unwrap_or_default())
             .with("source_path", test.place.file)
             .with("start_line", test.place.line)
             .with("start_col", test.place.column);
-        text.push_str(&discovered.line());
+        text.push_str(&discovered.to_line());
     }
 
     let ignored = tests.iter().filter(|test| test.ignore.is_some()).count();
-    let completed = Object::event("suite", "completed")
+    let completed = JsonObject::event("suite", "completed")
         .with("tests", tests.len())
         .with("benchmarks", 0_u32)
         .with("total", tests.len())
         .with("ignored", ignored);
-    text + &completed.line()
+    text + &completed.to_line()
 }

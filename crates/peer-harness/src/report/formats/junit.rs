@@ -10,7 +10,7 @@ use std::{fs, process};
 use peer_base::text::sanitize;
 use peer_base::util::name;
 use peer_report::render::palette::Palette;
-use peer_report::render::result::{Rendered, skip_reason};
+use peer_report::render::result::{RenderedReport, skip_reason};
 use peer_report::verdict::TestVerdict;
 use quick_junit::{
     NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestRerun, TestSuite, XmlString,
@@ -105,13 +105,13 @@ impl JUnitReporter {
         }
     }
 
-    fn add_test_case(&mut self, result: &Rendered<'_>) {
+    fn add_test_case(&mut self, result: &RenderedReport<'_>) {
         let name = self.claim_case_name(result);
         self.add_case_properties(&name, result);
 
         let mut case = TestCase::new(xml_text(&name), test_case_status(result));
         case.set_classname(self.suite.name.clone());
-        case.set_time(result.last.took);
+        case.set_time(result.last_attempt.took);
         let output = test_case_output(result);
         if !output.is_empty() {
             case.set_system_out(xml_text(&output));
@@ -121,7 +121,7 @@ impl JUnitReporter {
 
     /// Adds the properties of a test case to the suite, with `case_name` as a prefix. Jenkins'
     /// schema allows properties only on suites.
-    fn add_case_properties(&mut self, case_name: &str, result: &Rendered<'_>) {
+    fn add_case_properties(&mut self, case_name: &str, result: &RenderedReport<'_>) {
         let mut add = |key: &str, value: &str| {
             let key = xml_text(&format!("{case_name}: {key}"));
             self.suite.add_property(Property::new(key, xml_text(value)));
@@ -137,7 +137,7 @@ impl JUnitReporter {
         // Omit the node properties for tests that pass, because viewers show a row for each
         // property.
         if report.verdict != TestVerdict::Passed {
-            for node in result.last.nodes.all() {
+            for node in result.last_attempt.nodes.all() {
                 add(&format!("node {}", node.node), &node.options);
             }
         }
@@ -148,7 +148,7 @@ impl JUnitReporter {
 
     /// Returns an unused test case name, and marks it as used. CI systems merge test cases with the
     /// same name, so the first duplicate becomes `NAME (2)`.
-    fn claim_case_name(&mut self, result: &Rendered<'_>) -> String {
+    fn claim_case_name(&mut self, result: &RenderedReport<'_>) -> String {
         let report = result.report;
         let base_name = if report.rounds > 1 {
             format!("{} (round {})", report.name, report.round)
@@ -212,16 +212,16 @@ fn is_stream(path: &Path) -> bool {
 }
 
 /// Returns the `system-out` of a test case: a link to its bundle, and its timeline.
-fn test_case_output(result: &Rendered<'_>) -> String {
+fn test_case_output(result: &RenderedReport<'_>) -> String {
     let mut output = String::new();
-    if let Some(page) = &result.last.bundle.page {
+    if let Some(page) = &result.last_attempt.bundle.page {
         // Jenkins turns an `[[ATTACHMENT|path]]` marker into a link. GitLab does, too, if the path
         // is relative to the project directory.
         let project = std::env::var_os("CI_PROJECT_DIR").unwrap_or_default();
         let page = page.strip_prefix(&project).unwrap_or(page);
         output = format!("[[ATTACHMENT|{}]]\n", page.display());
     }
-    output + result.details.timeline(Palette::Plain).trim_start()
+    output + result.details.timeline_text(Palette::Plain).trim_start()
 }
 
 /// The status of a test that did not run. The verdict `Skipped` means that an init hook or an
@@ -239,7 +239,7 @@ fn skipped_status(verdict: &TestVerdict) -> TestCaseStatus {
 }
 
 /// Converts the verdict, and lists the earlier, failed attempts as JUnit's reruns.
-fn test_case_status(result: &Rendered<'_>) -> TestCaseStatus {
+fn test_case_status(result: &RenderedReport<'_>) -> TestCaseStatus {
     let verdict = &result.report.verdict;
     if verdict.is_skip() {
         return skipped_status(verdict);
@@ -248,7 +248,8 @@ fn test_case_status(result: &Rendered<'_>) -> TestCaseStatus {
     let mut status = match failure_kind(verdict) {
         None => TestCaseStatus::success(),
         Some((kind, type_name)) => {
-            let description = result.cause_text() + &result.details.facts(Palette::Plain);
+            let description =
+                result.cause_text() + &result.details.text_before_timeline(Palette::Plain);
             let mut status = TestCaseStatus::non_success(kind);
             status
                 .set_type(type_name)
@@ -258,7 +259,7 @@ fn test_case_status(result: &Rendered<'_>) -> TestCaseStatus {
         }
     };
 
-    for earlier in &result.earlier {
+    for earlier in &result.earlier_attempts {
         let (kind, type_name) =
             failure_kind(&earlier.attempt.verdict()).unwrap_or((NonSuccessKind::Failure, "failed"));
         let mut rerun = TestRerun::new(kind);

@@ -46,7 +46,10 @@ impl AttemptActivity {
 
         let labels = scope.labels();
         let waits = scope.barriers().describe_own_waits();
-        let barriers = waits.iter().map(|wait| labels.apply(wait)).collect();
+        let barriers = waits
+            .iter()
+            .map(|wait| labels.replace_names(wait))
+            .collect();
         Self { nodes, barriers }
     }
 

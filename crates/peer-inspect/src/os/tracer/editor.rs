@@ -14,7 +14,7 @@ pub const RESTART_BY_ACTION: i64 = -512;
 /// `ERESTARTNOINTR` of the kernel: the call starts again, even after a signal handler.
 pub const RESTART_ALWAYS: i64 = -513;
 /// `ERESTARTNOHAND` of the kernel: the call starts again, unless a signal handler runs.
-pub const RESTART: i64 = -514;
+pub const RESTART_UNLESS_HANDLED: i64 = -514;
 /// All of the kernel's codes for a restart, from `ERESTART_RESTARTBLOCK` to `ERESTARTSYS`.
 const RESTART_CODES: RangeInclusive<i64> = -516..=RESTART_BY_ACTION;
 
@@ -23,14 +23,14 @@ const RESULT_AT_ENTRY: i64 = -(libc::ENOSYS as i64);
 
 /// Sees the stops of one thread after the tracer has interrupted it, and may change its system
 /// calls.
-pub trait Editor: Send {
+pub trait SyscallEditor: Send {
     /// Receives the result of attaching to the thread. If that has succeeded, the thread stops
     /// before it runs more of its code.
     fn begin(&mut self, attached: io::Result<()>);
 
     /// Handles a stop, and may change `call`. Returns whether the editor also needs the next stop,
     /// which comes at the latest when a system call begins or ends.
-    fn edit(&mut self, call: &mut SystemCall, moment: Moment) -> bool;
+    fn edit(&mut self, call: &mut SystemCall, moment: SyscallMoment) -> bool;
 }
 
 /// The system call that a stopped thread is entering or leaving.
@@ -46,7 +46,7 @@ pub struct SystemCall {
 
 /// Where a thread has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Moment {
+pub enum SyscallMoment {
     /// At the beginning of a call, which a seccomp filter has not seen yet.
     Entry,
     /// On the way back to its own code. The kernel may still restart an interrupted call.
@@ -67,7 +67,7 @@ pub(super) struct EditOutcome {
 }
 
 /// Shows a stop to the editors of its thread, oldest first, and removes those that are done.
-pub(super) fn run_all(editors: &mut Vec<Box<dyn Editor>>, stop: &Stop) -> EditOutcome {
+pub(super) fn run_all(editors: &mut Vec<Box<dyn SyscallEditor>>, stop: &Stop) -> EditOutcome {
     let Some(registers) = SyscallRegisters::read(stop.tid) else {
         return EditOutcome::default();
     };
@@ -82,9 +82,9 @@ pub(super) fn run_all(editors: &mut Vec<Box<dyn Editor>>, stop: &Stop) -> EditOu
     };
     let is_syscall_stop = stop.cause == StopCause::Syscall;
     let moment = if is_syscall_stop && original.result == RESULT_AT_ENTRY {
-        Moment::Entry
+        SyscallMoment::Entry
     } else {
-        Moment::Return
+        SyscallMoment::Return
     };
 
     let mut call = original;

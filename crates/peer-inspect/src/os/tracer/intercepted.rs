@@ -11,8 +11,8 @@ use peer_base::util::timeouts::{
     CONDITION_POLL_INTERVAL, CRASH_INSPECTION_TIMEOUT, Deadline, THREAD_STOP_TIMEOUT,
 };
 
-use super::editor::Editor;
-use super::new_program::{self, Execution, NewProgram};
+use super::editor::SyscallEditor;
+use super::new_program::{self, ExecHandler, NewProgram};
 use super::repeat;
 use super::session::Session;
 use super::tracing_thread::{self, TracingThread};
@@ -31,7 +31,7 @@ const SLEEP_POLL_INTERVAL: Duration = Duration::from_micros(10);
 /// A signal can interrupt a suspended call until the listener has received it. After a handler
 /// without `SA_RESTART`, the call fails with `EINTR`, even if it is one that never does so, such as
 /// `execve`. Only a tracer can restart it.
-pub fn guard(tid: u32, done: impl FnOnce() + Send + 'static) {
+pub fn guard_suspended_calls(tid: u32, done: impl FnOnce() + Send + 'static) {
     let pid = processes::pid_of_thread(tid);
     let _ = tracing_thread::send(pid, move |tracer| {
         let session = tracer.session(pid);
@@ -48,7 +48,7 @@ pub fn guard(tid: u32, done: impl FnOnce() + Send + 'static) {
 ///
 /// `caller` is the suspended thread that has asked for this. The argument of `done` says whether
 /// that thread must restart its call, because the tracer can detach from it only then.
-pub fn make_way(pid: u32, caller: u32, done: impl FnOnce(bool) + Send + 'static) {
+pub fn detach_for_other_tracer(pid: u32, caller: u32, done: impl FnOnce(bool) + Send + 'static) {
     tracing_thread::send_if_traced(pid, move |tracer| {
         let session = tracer.session(pid);
         let is_detaching = session.detach_all_except(caller);
@@ -64,7 +64,7 @@ pub fn make_way(pid: u32, caller: u32, done: impl FnOnce(bool) + Send + 'static)
 
 /// Interrupts a thread, and shows its stops to `editor`. If the editor changes nothing, the thread
 /// does not notice the interruption.
-pub fn edit_calls(tid: u32, mut editor: Box<dyn Editor>) {
+pub fn edit_calls(tid: u32, mut editor: Box<dyn SyscallEditor>) {
     let pid = processes::pid_of_thread(tid);
     let _ = tracing_thread::send(pid, move |tracer| {
         let session = tracer.session(pid);
@@ -84,7 +84,7 @@ pub fn is_repeating(tid: u32) -> bool {
 }
 
 /// Follows the thread `tid` through its suspended `execve`.
-pub fn follow_exec(tid: u32, mut execution: Box<dyn Execution>) {
+pub fn follow_exec(tid: u32, mut handler: Box<dyn ExecHandler>) {
     let pid = processes::pid_of_thread(tid);
     let _ = tracing_thread::send(pid, move |tracer| {
         let session = tracer.session(pid);
@@ -98,16 +98,16 @@ pub fn follow_exec(tid: u32, mut execution: Box<dyn Execution>) {
         );
 
         let is_attached = attached.is_ok();
-        execution.release(attached);
+        handler.release(attached);
         if is_attached {
-            wait_for_exec(tracer, pid, tid, &*execution);
+            wait_for_exec(tracer, pid, tid, &*handler);
         }
     });
 }
 
 /// Handles events until the `execve` of the thread `caller` has ended. If the call succeeds,
-/// `execution` prepares the new program.
-fn wait_for_exec(tracer: &mut TracingThread<'_>, pid: u32, caller: u32, execution: &dyn Execution) {
+/// `handler` prepares the new program.
+fn wait_for_exec(tracer: &mut TracingThread<'_>, pid: u32, caller: u32, handler: &dyn ExecHandler) {
     // `wait_for_event` needs a ringing alarm.
     tracer.alarm.set(CONDITION_POLL_INTERVAL);
 
@@ -123,7 +123,7 @@ fn wait_for_exec(tracer: &mut TracingThread<'_>, pid: u32, caller: u32, executio
         let has_succeeded = event.tid() == pid && event.stop_cause() == Some(StopCause::Exec);
         let has_ended = has_succeeded || event.tid() == caller;
         if has_succeeded {
-            tracer.handle_event(NewProgram::prepare(pid, execution));
+            tracer.handle_event(NewProgram::prepare(pid, handler));
         } else {
             tracer.handle_event(event);
         }

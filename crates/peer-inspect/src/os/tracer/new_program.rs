@@ -15,8 +15,8 @@ use super::editor::RESTART_BY_ACTION;
 use crate::os::ptrace::{self, Resume, Stop, StopCause, ThreadEvent};
 use crate::os::registers::SyscallRegisters;
 
-/// A suspended `execve`, and what is to happen to its program.
-pub trait Execution: Send {
+/// Releases a suspended `execve` when the tracer is ready, and prepares its new program.
+pub trait ExecHandler: Send {
     /// Receives the result of attaching to the thread, and lets the `execve` run.
     fn release(&mut self, attached: io::Result<()>);
 
@@ -37,16 +37,16 @@ pub struct NewProgram {
 }
 
 impl NewProgram {
-    /// Lets `execution` prepare the process `pid`, which is at a [`StopCause::Exec`] stop. Returns
+    /// Lets `handler` prepare the process `pid`, which is at a [`StopCause::Exec`] stop. Returns
     /// the event that the tracer must handle in place of that stop.
-    pub(super) fn prepare(pid: u32, execution: &dyn Execution) -> ThreadEvent {
+    pub(super) fn prepare(pid: u32, handler: &dyn ExecHandler) -> ThreadEvent {
         let mut program = Self {
             pid,
             entry_registers: None,
             was_stopped: false,
             end_event: None,
         };
-        execution.prepare(&mut program);
+        handler.prepare(&mut program);
 
         if let Some(registers) = program.entry_registers {
             registers.write(pid);

@@ -25,7 +25,7 @@ use std::time::{Duration, Instant};
 use peer_base::util::mutex::Mutex;
 
 use super::blocking::{self, Continuation, IN_PROGRESS, INTERRUPTED};
-use super::editor::{RESTART, RESTART_BY_ACTION};
+use super::editor::{RESTART_BY_ACTION, RESTART_UNLESS_HANDLED};
 use crate::os::ptrace;
 use crate::os::registers::SyscallRegisters;
 
@@ -178,7 +178,7 @@ pub(super) fn repair_before_detach(
 
 /// Makes the kernel restart the system call with these registers when the thread resumes.
 fn restart(tid: u32, registers: SyscallRegisters) {
-    registers.with_result(RESTART).write(tid);
+    registers.with_result(RESTART_UNLESS_HANDLED).write(tid);
 }
 
 impl RepeatedCall {

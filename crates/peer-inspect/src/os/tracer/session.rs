@@ -18,7 +18,7 @@ use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
 
-use super::editor::Editor;
+use super::editor::SyscallEditor;
 use super::reasons::{Observer, TracingReasons};
 use super::repeat::RepeatedCall;
 use super::rounds::RoundSchedule;
@@ -38,7 +38,7 @@ pub(super) struct Session {
     repeated_calls: HashMap<u32, RepeatedCall>,
     /// The editors of system calls, by thread id. A thread with an entry stays traced until its
     /// next stop, even if its list is empty.
-    editors: HashMap<u32, Vec<Box<dyn Editor>>>,
+    editors: HashMap<u32, Vec<Box<dyn SyscallEditor>>>,
     /// The new processes that do not have a session of their own yet.
     new_forks: Vec<Fork>,
     /// Whether the process is still stopped by the initial SIGSTOP, which makes it wait for the
@@ -147,7 +147,7 @@ impl Session {
 
     /// Adds an editor for a thread that has been interrupted.
     #[cfg(exec)]
-    pub(super) fn add_editor(&mut self, tid: u32, editor: Box<dyn Editor>) {
+    pub(super) fn add_editor(&mut self, tid: u32, editor: Box<dyn SyscallEditor>) {
         let thread = self.threads.entry(tid).or_default();
         if !thread.has_exited {
             self.editors.entry(tid).or_default().push(editor);

@@ -11,7 +11,7 @@ use peer_base::diag::stack_frame::{StackFrame, is_user_file, versioned_package_n
 
 use super::sections::{MappedElf, section_data};
 use super::symbols::{Symbols, demangle};
-use super::units::{self, Data, Unit, Units};
+use super::units::{self, DwarfBytes, Unit, Units};
 
 /// The maximum number of code bytes to skip when searching for an instruction that has a line
 /// number.
@@ -33,7 +33,7 @@ pub(crate) struct FrameNames {
     /// The directory in which `main` was compiled. `None` if `main` has no line tables.
     pub(crate) build_directory: Option<&'static str>,
     /// The `addr2line` contexts that have been needed. `None` stands for one that cannot be built.
-    contexts: HashMap<ContextScope, Option<Context<Data>>>,
+    contexts: HashMap<ContextScope, Option<Context<DwarfBytes>>>,
     /// The properties of the compilation units, by offset.
     unit_properties: HashMap<usize, UnitProperties>,
     dependencies: OnceCell<HashSet<String>>,
@@ -65,7 +65,7 @@ struct LocatedFunction {
 impl FrameNames {
     pub(crate) fn new(object: MappedElf, symbols: &'static Symbols, units: &'static Units) -> Self {
         let main_unit = symbols
-            .paths(None)
+            .mangled_paths(None)
             .find(|(_, mangled_path)| mangled_path.starts_with(b"4main"))
             .and_then(|(address, _)| units.at_address(address));
 
@@ -213,7 +213,7 @@ fn dependency_name(text: &str) -> Option<String> {
     Some(package.replace('-', "_"))
 }
 
-fn build_context(unit: Unit, scope: ContextScope) -> Option<Context<Data>> {
+fn build_context(unit: Unit, scope: ContextScope) -> Option<Context<DwarfBytes>> {
     let mut dwarf = Dwarf {
         sup: None,
         abbreviations_cache: Default::default(),
@@ -234,7 +234,7 @@ fn build_context(unit: Unit, scope: ContextScope) -> Option<Context<Data>> {
 /// Such an instruction usually belongs to the next source line, so this searches for the next
 /// instruction that has a line. If the function ends first, it searches backwards instead.
 fn nearest_address_with_line(
-    context: &Context<Data>,
+    context: &Context<DwarfBytes>,
     symbols: &Symbols,
     address: u64,
 ) -> Option<u64> {
@@ -254,7 +254,7 @@ fn nearest_address_with_line(
     earlier.rfind(|candidate| !lacks_line(*candidate))
 }
 
-fn function_name(frame: &addr2line::Frame<'_, Data>) -> Option<String> {
+fn function_name(frame: &addr2line::Frame<'_, DwarfBytes>) -> Option<String> {
     let mangled = frame.function.as_ref()?.raw_name().ok()?;
     Some(demangle(&mangled))
 }

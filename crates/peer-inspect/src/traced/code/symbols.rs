@@ -80,7 +80,7 @@ impl Symbols {
     /// Returns the address and the mangled path of each Rust function. The path is the part of the
     /// symbol that follows the crate name, such as `7runtime4task`. Only compare its start, because
     /// it continues beyond the symbol's end. If `of_crate` is given, only that crate is searched.
-    pub(crate) fn paths<'a>(
+    pub(crate) fn mangled_paths<'a>(
         &'a self,
         of_crate: Option<&'a str>,
     ) -> impl Iterator<Item = (u64, &'static [u8])> + 'a {

@@ -14,8 +14,8 @@ use addr2line::gimli::{self, Dwarf, EndianSlice, NativeEndian, SectionId, UnitHe
 use super::sections::{MappedElf, section_data};
 
 /// The bytes of a section of debug information.
-pub(crate) type Data = EndianSlice<'static, NativeEndian>;
-pub(crate) type Unit = UnitRef<'static, Data>;
+pub(crate) type DwarfBytes = EndianSlice<'static, NativeEndian>;
+pub(crate) type Unit = UnitRef<'static, DwarfBytes>;
 
 /// The alignment of functions. A gap between two functions that is smaller than this is only
 /// padding.
@@ -24,7 +24,7 @@ const FUNCTION_ALIGNMENT: u64 = 16;
 const MAX_DISCARDED_ADDRESS: u64 = 1;
 
 pub(crate) struct Units {
-    dwarf: Dwarf<Data>,
+    dwarf: Dwarf<DwarfBytes>,
     /// The compilation units, sorted by offset.
     units: Vec<LazyUnit>,
     /// The address ranges of code and data, sorted by their start.
@@ -32,9 +32,9 @@ pub(crate) struct Units {
 }
 
 struct LazyUnit {
-    header: UnitHeader<Data>,
+    header: UnitHeader<DwarfBytes>,
     /// This holds `None` if the unit cannot be parsed.
-    parsed: OnceLock<Option<gimli::Unit<Data>>>,
+    parsed: OnceLock<Option<gimli::Unit<DwarfBytes>>>,
 }
 
 /// Addresses that belong to one compilation unit.
@@ -44,7 +44,7 @@ struct UnitRange {
 }
 
 impl Units {
-    pub(crate) fn of(object: MappedElf) -> Self {
+    pub(crate) fn read(object: MappedElf) -> Self {
         let dwarf = load_dwarf(object);
         let units: Vec<LazyUnit> = dwarf
             .units()
@@ -96,7 +96,7 @@ impl Units {
 }
 
 /// Loads the sections of the debug information, except the location lists.
-fn load_dwarf(object: MappedElf) -> Dwarf<Data> {
+fn load_dwarf(object: MappedElf) -> Dwarf<DwarfBytes> {
     let read = |id: SectionId| section_data(object, id.name()).unwrap_or_default();
 
     thread::scope(|scope| {
@@ -110,7 +110,7 @@ fn load_dwarf(object: MappedElf) -> Dwarf<Data> {
                 SectionId::DebugStr | SectionId::DebugLoc | SectionId::DebugLocLists => &[],
                 _ => read(id),
             };
-            Ok::<_, Infallible>(Data::new(data, NativeEndian))
+            Ok::<_, Infallible>(DwarfBytes::new(data, NativeEndian))
         });
 
         let strings = strings_loader
@@ -118,14 +118,14 @@ fn load_dwarf(object: MappedElf) -> Dwarf<Data> {
             .and_then(|loader| loader.join().ok())
             .unwrap_or_else(|| read(SectionId::DebugStr));
         Dwarf {
-            debug_str: Data::new(strings, NativeEndian).into(),
+            debug_str: DwarfBytes::new(strings, NativeEndian).into(),
             ..dwarf
         }
     })
 }
 
 /// Reads the address ranges from the index in `.debug_aranges`, which a file may lack.
-fn ranges_from_index(dwarf: &Dwarf<Data>) -> Vec<UnitRange> {
+fn ranges_from_index(dwarf: &Dwarf<DwarfBytes>) -> Vec<UnitRange> {
     let mut ranges = Vec::new();
     let mut headers = dwarf.debug_aranges.headers();
     while let Ok(Some(header)) = headers.next() {
@@ -140,7 +140,7 @@ fn ranges_from_index(dwarf: &Dwarf<Data>) -> Vec<UnitRange> {
 }
 
 /// Reads the address ranges from the units themselves. That is slow, because it parses each unit.
-fn ranges_from_units(dwarf: &Dwarf<Data>, units: &[LazyUnit]) -> Vec<UnitRange> {
+fn ranges_from_units(dwarf: &Dwarf<DwarfBytes>, units: &[LazyUnit]) -> Vec<UnitRange> {
     let mut ranges = Vec::new();
     for LazyUnit { header, .. } in units {
         let Ok(unit) = dwarf.unit(*header) else {
@@ -182,7 +182,7 @@ pub(crate) fn directory(unit: Unit) -> &'static str {
 }
 
 /// Returns the bytes as a string, or an empty string if they are not UTF-8.
-pub(crate) fn text(data: Data) -> &'static str {
+pub(crate) fn text(data: DwarfBytes) -> &'static str {
     data.to_string().unwrap_or_default()
 }
 

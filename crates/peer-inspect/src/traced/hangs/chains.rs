@@ -95,7 +95,7 @@ impl<'a> ChainFinder<'a> {
     /// Describes an actor for a report. Returns `None` for a library future.
     fn party(&self, id: ActorId, link: Option<ChainLink>) -> Option<WaitParty> {
         let node = self.graph.nodes[id.node].id;
-        self.graph.actor(id).party(node, link)
+        self.graph.actor(id).to_party(node, link)
     }
 
     /// Describes at most [`MAX_LISTED_PARTIES`] actors for a report. Omits duplicates, and the
@@ -206,7 +206,7 @@ impl<'a> ChainFinder<'a> {
         // The chain never leads back over the connection through which it has reached the actor.
         let arrival_end = incoming
             .and_then(|edge| edge.own_end)
-            .map(|client_end| client_end.other());
+            .map(|client_end| client_end.other_end());
         let next_edge = self
             .graph
             .edges(id)
@@ -261,7 +261,7 @@ impl<'a> ChainFinder<'a> {
         let node = self.graph.nodes[edge.target.node()].id.clone();
         let has_unread_data = edge
             .own_end
-            .is_some_and(|own_end| self.graph.has_unread_data(own_end.other()));
+            .is_some_and(|own_end| self.graph.has_unread_data(own_end.other_end()));
         let is_last_party_stuck = parties
             .last()
             .is_some_and(|party| party.state != PartyActivity::Moves);
@@ -303,5 +303,5 @@ pub(super) fn is_stalled(actor: &Actor) -> bool {
 /// Returns whether two actors are branches of one task. The last resource of a branch is the
 /// address of its task.
 fn is_same_task(one: &Actor, other: &Actor) -> bool {
-    one.resources().last() == other.resources().last()
+    one.held_resources().last() == other.held_resources().last()
 }

@@ -100,7 +100,7 @@ fn has_idle_connection(graph: &WaitGraph<'_>, members: &[Waiter]) -> bool {
 
     reading_ends
         .iter()
-        .any(|end| reading_ends.contains(&end.other()))
+        .any(|end| reading_ends.contains(&end.other_end()))
 }
 
 /// Returns the actors whose waits can never end, ordered by id. A wait with an escape, such as a
@@ -109,7 +109,7 @@ fn find_stuck_waiters(graph: &WaitGraph<'_>, ignored_escape: Option<CycleEscape>
     let mut stuck = graph.waiters().to_vec();
     stuck.retain(|waiter| {
         let actor = graph.actor(waiter.id);
-        actor.is_still() && escape_of(actor) <= ignored_escape
+        actor.makes_no_progress() && escape_of(actor) <= ignored_escape
     });
 
     let releasable = find_releasable_targets(graph, &stuck);

@@ -12,7 +12,7 @@ use peer_base::diag::hang::{
 
 use super::chains::{ChainFinder, FollowedChain, is_stalled};
 use super::graph::{ActorId, NodeState, WaitGraph};
-use super::requests::Clients;
+use super::requests::TestConnections;
 use crate::traced::actor::{Actor, Progress, WaitKind};
 use crate::view::{RemoteFunctionPaths, UnfinishedCall};
 
@@ -29,9 +29,9 @@ pub(crate) struct Findings {
 }
 
 impl Findings {
-    pub(crate) fn of(
+    pub(crate) fn analyse(
         nodes: &[NodeState<'_>],
-        clients: Clients<'_>,
+        clients: TestConnections<'_>,
         functions: &RemoteFunctionPaths,
     ) -> Self {
         let graph = WaitGraph::new(nodes);
@@ -52,7 +52,7 @@ impl Findings {
         }
     }
 
-    fn add_requests(&mut self, chains: &ChainFinder<'_>, clients: Clients<'_>) {
+    fn add_requests(&mut self, chains: &ChainFinder<'_>, clients: TestConnections<'_>) {
         for request in clients.find_hung_requests(chains) {
             let chain = self.mark_request_chain(request.followed);
             self.hang.requests.push(UnansweredRequest {
@@ -135,7 +135,7 @@ impl Findings {
             || is_in_idle_pool(actor, holder, graph.nodes[id.node].actors);
         let activity = if actor.is_contended() && !is_usual_wait {
             actor.state()
-        } else if actor.leaves_messages() {
+        } else if actor.neglects_messages() {
             PartyActivity::LeavesMessages
         } else {
             return None;
@@ -188,7 +188,7 @@ fn find_actor_of_call(
 
 /// Returns whether the actor makes no progress in a state that is brief in a healthy server.
 fn may_be_suspect(actor: &Actor) -> bool {
-    actor.progress == Progress::None && (actor.is_contended() || actor.leaves_messages())
+    actor.progress == Progress::None && (actor.is_contended() || actor.neglects_messages())
 }
 
 /// Returns whether the actor is an idle worker that waits for the lock on a shared receiver or
@@ -217,5 +217,6 @@ fn waits_for_work(actor: &Actor) -> bool {
 }
 
 fn is_in_same_function(one: &Actor, other: &Actor) -> bool {
-    one.innermost().map(|frame| &frame.function) == other.innermost().map(|frame| &frame.function)
+    one.innermost_user_frame().map(|frame| &frame.function)
+        == other.innermost_user_frame().map(|frame| &frame.function)
 }

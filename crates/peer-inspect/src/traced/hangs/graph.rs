@@ -195,7 +195,7 @@ impl<'a> WaitGraph<'a> {
                     continue;
                 };
                 let connection = actor
-                    .resources()
+                    .held_resources()
                     .find_map(|resource| self.connection_of(id.node, resource));
                 if let Some(connection) = connection {
                     self.multiplexers
@@ -224,13 +224,13 @@ impl<'a> WaitGraph<'a> {
             // channel's sender. The task has sent the sender away with its request, but its memory
             // may still contain a stale copy.
             let awaited_reply = actor
-                .wait()
+                .main_wait()
                 .filter(|wait| wait.kind == WaitKind::Reply)
                 .and_then(|wait| wait.resource);
 
             for holding in &actor.holds {
                 let resource = match *holding {
-                    Holding::Sure(resource) if Some(resource) != awaited_reply => resource,
+                    Holding::Certain(resource) if Some(resource) != awaited_reply => resource,
                     Holding::Queued(address) | Holding::Guess(address) => Resource::Memory(address),
                     _ => continue,
                 };
@@ -385,7 +385,7 @@ impl<'a> WaitGraph<'a> {
     /// Returns the edge to the other end of a connection, if that end belongs to a node. If that
     /// node has not accepted the connection, the edge leads to the node's listener.
     pub(super) fn edge_to_other_end(&self, own_end: Endpoint, stream: Option<u64>) -> Option<Edge> {
-        let other = self.sockets.get(&own_end.other())?;
+        let other = self.sockets.get(&own_end.other_end())?;
         let node = other.node;
 
         if other.is_accepted {
@@ -402,7 +402,7 @@ impl<'a> WaitGraph<'a> {
         Some(Edge {
             target: Target::Endpoint {
                 node,
-                endpoint: self.nodes[node].sockets.listener(own_end.remote)?,
+                endpoint: self.nodes[node].sockets.listener_for(own_end.remote)?,
                 stream: None,
             },
             link: ChainLink::Listener,
@@ -420,7 +420,7 @@ impl<'a> WaitGraph<'a> {
             .filter(|wait| wait.kind == WaitKind::Io)
             .filter_map(|wait| self.connection_of(id.node, wait.resource?))
             .map(|connection| connection.endpoint)
-            .find(|own_end| sockets.listener(own_end.local).is_none())
+            .find(|own_end| sockets.listener_for(own_end.local).is_none())
     }
 
     /// Returns the connection end that a node's resource refers to, if it is a socket or a stream.
@@ -455,7 +455,7 @@ fn push_once(holders: &mut Vec<Holder>, holder: Holder) {
 
 /// Returns the id of the first HTTP/2 stream that the actor holds.
 fn held_stream(actor: &Actor) -> Option<u64> {
-    actor.resources().find_map(|resource| match resource {
+    actor.held_resources().find_map(|resource| match resource {
         Resource::Stream(_, stream) => Some(stream),
         _ => None,
     })

@@ -15,7 +15,7 @@ use crate::os;
 use crate::traced::actor::{Actor, Holding, Resource, Wait, WaitKind};
 use crate::traced::memory::Memory;
 use crate::traced::sockets::Sockets;
-use crate::traced::tasks::{BOUNDED_CHANNELS, PARKING_LOCKS, Tasks};
+use crate::traced::tasks::{BOUNDED_CHANNELS, PARKING_LOCKS, TaskReader};
 use crate::traced::thread::Thread;
 
 /// The size of a futex word, in bytes.
@@ -27,7 +27,7 @@ pub(super) struct ThreadReader<'a> {
     pub(super) memory: &'a Memory,
     pub(super) sockets: &'a Sockets,
     /// Reads local variables. Without it, only system calls and futexes are used.
-    pub(super) tasks: Option<&'a Tasks<'a>>,
+    pub(super) tasks: Option<&'a TaskReader<'a>>,
 }
 
 impl ThreadReader<'_> {
@@ -39,13 +39,13 @@ impl ThreadReader<'_> {
                 kind: WaitKind::Io,
                 resource: Some(socket),
             }];
-            actor.holds.push(Holding::Sure(socket));
+            actor.holds.push(Holding::Certain(socket));
         }
         if let Some(tid) = thread.tid {
             // A thread holds its own id, because a thread that joins it waits for that id.
             actor
                 .holds
-                .push(Holding::Sure(Resource::Thread(tid.into())));
+                .push(Holding::Certain(Resource::Thread(tid.into())));
         }
 
         for wait in &mut actor.waits {
@@ -91,7 +91,10 @@ impl ThreadReader<'_> {
             // The futex word contains the id of the joined thread. The kernel clears the word when
             // that thread exits.
             WaitKind::Join => {
-                let joined_tid = self.memory.reader().number(thread.futex?, FUTEX_SIZE)?;
+                let joined_tid = self
+                    .memory
+                    .reader()
+                    .read_number(thread.futex?, FUTEX_SIZE)?;
                 Some(Resource::Thread(joined_tid))
             }
             _ => None,
@@ -105,7 +108,7 @@ impl ThreadReader<'_> {
         let reference_type = format!("&{type_path}");
 
         thread
-            .calls
+            .physical_frames
             .iter()
             .filter(|call| call.function.contains(type_path))
             .find_map(|call| tasks.read_local_pointer(call, &reference_type))
@@ -150,7 +153,7 @@ pub(super) fn guess_holders(actors: &mut [Actor], threads: &[&Thread]) {
         let awaited = actor.awaited_address();
         let released = possibly_released_locks(actor, thread);
         let guessed: HashSet<u64> = thread
-            .words
+            .stack_words
             .iter()
             .filter(|word| without_holder.contains(word))
             .filter(|word| Some(**word) != awaited && !released.contains(word))
@@ -177,7 +180,7 @@ fn awaited_addresses_without_holder(actors: &[Actor]) -> HashSet<u64> {
         } else {
             actor.awaited_address()
         };
-        for resource in actor.resources() {
+        for resource in actor.held_resources() {
             if let Resource::Memory(held) = resource
                 && Some(held) != stale_lock
             {

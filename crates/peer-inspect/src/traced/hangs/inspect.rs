@@ -12,13 +12,13 @@ use peer_base::util::timeouts::{self, Deadline};
 
 use super::holders::{self, ThreadReader};
 use super::movement::{self, WatchedProcess, WatchedTask};
-use crate::traced::actor::{Actor, Progress, Spawned};
+use crate::traced::actor::{Actor, Progress, SpawnCounts};
 use crate::traced::memory::Memory;
 use crate::traced::module::{self, Module};
 use crate::traced::progress::Baseline;
 use crate::traced::sample::Sample;
 use crate::traced::sockets::Sockets;
-use crate::traced::tasks::{Task, Tasks};
+use crate::traced::tasks::{Task, TaskReader};
 use crate::traced::thread::Thread;
 use crate::traced::traffic::snapshots::HeapCopies;
 
@@ -32,9 +32,9 @@ pub(crate) struct Inspection {
     pub(crate) actors: Vec<Actor>,
     /// Like `actors`, but with the tasks read from the node's earlier heap copies, if there are
     /// any.
-    pub(crate) earlier: Option<Vec<Actor>>,
+    pub(crate) earlier_actors: Option<Vec<Actor>>,
     pub(crate) sockets: Sockets,
-    pub(crate) spawned: Spawned,
+    pub(crate) count_by_kind: SpawnCounts,
     pub(super) threads_without_user_code: usize,
     pub(super) tasks_without_user_code: usize,
     /// Notes on which information could not be collected, and why.
@@ -61,7 +61,7 @@ impl Inspection {
     /// Inspects a node, spending at most `budget` on reading tasks. `process` is given if the node
     /// runs on this machine. `heap_copies` were taken while the test waited for an answer, and
     /// reading them may take as long again.
-    pub(crate) fn of(
+    pub(crate) fn collect(
         (sample, process): (&Sample, Option<(u32, &Baseline)>),
         threads: &[Thread],
         heap_copies: Option<&HeapCopies>,
@@ -83,8 +83,8 @@ impl Inspection {
         }
 
         if let Some((pid, baseline)) = process {
-            inspection.sockets = Sockets::of(pid);
-            match Memory::of(pid) {
+            inspection.sockets = Sockets::read(pid);
+            match Memory::open(pid) {
                 Ok(memory) if has_runtime || has_user_threads => {
                     let node = LocalNode {
                         pid,
@@ -107,7 +107,7 @@ impl Inspection {
             inspection.note("async tasks are missing: `peer` reads them only on this machine");
         }
 
-        if let Some(earlier_actors) = &mut inspection.earlier {
+        if let Some(earlier_actors) = &mut inspection.earlier_actors {
             holders::guess_holders(earlier_actors, &user_threads);
         }
         holders::guess_holders(&mut inspection.actors, &user_threads);
@@ -134,7 +134,7 @@ impl Inspection {
     fn add_threads<'a>(&mut self, threads: &'a [Thread]) -> Vec<&'a Thread> {
         let mut user_threads = Vec::new();
         for thread in threads {
-            match thread.actor() {
+            match thread.to_actor() {
                 Some(actor) => {
                     self.actors.push(actor);
                     user_threads.push(thread);
@@ -186,7 +186,7 @@ impl Inspection {
 
     /// Returns a reader of typed values, unless the node has no tasks, sockets or contended threads
     /// that would need one.
-    fn load_types_if_needed<'a>(&self, node: &'a LocalNode<'_>) -> Option<Tasks<'a>> {
+    fn load_types_if_needed<'a>(&self, node: &'a LocalNode<'_>) -> Option<TaskReader<'a>> {
         let needs_types = node.has_runtime
             || !self.sockets.open.is_empty()
             || self.actors.iter().any(Actor::is_contended);
@@ -195,8 +195,8 @@ impl Inspection {
         }
 
         let (module, image) = node.executable.clone()?;
-        Some(Tasks {
-            types: module.tasks(),
+        Some(TaskReader {
+            types: module.task_types(),
             memory: &node.memory,
             image,
         })
@@ -205,10 +205,10 @@ impl Inspection {
     /// Counts the threads and tasks of each kind. This must precede the watching, which adds one
     /// actor for each branch of a task.
     fn count_spawned(&mut self, watched_tasks: &[WatchedTask]) {
-        let thread_kinds = self.actors.iter().map(|actor| actor.spawned);
+        let thread_kinds = self.actors.iter().map(|actor| actor.spawn_id);
         let task_kinds = watched_tasks.iter().map(|watched| watched.task.kind());
         for kind in thread_kinds.chain(task_kinds) {
-            *self.spawned.entry(kind).or_default() += 1;
+            *self.count_by_kind.entry(kind).or_default() += 1;
         }
     }
 
@@ -216,7 +216,7 @@ impl Inspection {
     fn watch_progress(
         &mut self,
         node: &LocalNode<'_>,
-        tasks: Option<&Tasks<'_>>,
+        tasks: Option<&TaskReader<'_>>,
         watched_tasks: Vec<WatchedTask>,
         budget: Duration,
     ) {
@@ -247,7 +247,7 @@ impl Inspection {
     /// running.
     fn read_tasks(
         &mut self,
-        tasks: &Tasks<'_>,
+        tasks: &TaskReader<'_>,
         user_threads: &[&Thread],
         budget: Duration,
     ) -> Vec<WatchedTask> {
@@ -286,7 +286,7 @@ impl Inspection {
     /// Returns the futures that threads run in `block_on`, followed by the spawned tasks.
     fn find_tasks(
         &mut self,
-        tasks: &Tasks<'_>,
+        tasks: &TaskReader<'_>,
         user_threads: &[&Thread],
         deadline: Deadline,
     ) -> Vec<Task> {
@@ -294,7 +294,7 @@ impl Inspection {
         let mut has_hidden_future = false;
         for (thread, actor) in user_threads.iter().zip(&self.actors) {
             if actor.is_in_block_on() {
-                match tasks.blocked_on(thread) {
+                match tasks.find_block_on_future(thread) {
                     Some(future) => found.push(future),
                     None => has_hidden_future = true,
                 }
@@ -317,7 +317,7 @@ impl Inspection {
     /// making progress.
     fn read_heap_copies(
         &mut self,
-        tasks: &Tasks<'_>,
+        tasks: &TaskReader<'_>,
         heap_copies: &HeapCopies,
         user_threads: &[&Thread],
         budget: Duration,
@@ -349,11 +349,11 @@ impl Inspection {
             .map(|note| format!("in the copy of the heap, {note}"))
             .collect();
         self.notes.extend(new_notes);
-        self.earlier = Some(past.actors);
+        self.earlier_actors = Some(past.actors);
     }
 }
 
 /// Returns whether the thread belongs to a tokio runtime, other than that of `peer`'s I/O thread.
 fn runs_nodes_runtime(thread: &Thread) -> bool {
-    thread.is_in(tokio::RUNTIME_MODULE) && !thread.is_in_own("util::io_thread")
+    thread.is_in(tokio::RUNTIME_MODULE) && !thread.is_in_own_module("util::io_thread")
 }

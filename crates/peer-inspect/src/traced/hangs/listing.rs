@@ -19,7 +19,7 @@ struct IdenticalActors<'a> {
 
 /// Groups identical actors. `marks_of` returns the reasons why the actor with a given index is of
 /// interest. Groups with more such reasons come first, and threads come before tasks.
-pub(crate) fn stacks<'a>(
+pub(crate) fn group_stacks<'a>(
     node: &Inspection,
     actors: &[Actor],
     marks_of: impl Fn(usize) -> &'a [&'static str],

@@ -19,18 +19,20 @@ use peer_base::diag::hang::MissingParties;
 use peer_base::util::sort;
 
 use super::graph::NodeState;
-use crate::traced::actor::{Actor, Resource, Spawned};
+use crate::traced::actor::{Actor, Resource, SpawnCounts};
 use crate::traced::sockets::Sockets;
 
 /// At least this many nodes are needed to tell which of them is unusual.
 const MIN_COMPARED_NODES: usize = 3;
 
 /// A node, and how many threads and tasks of each kind it has.
-type CountedNode<'a> = (NodeState<'a>, &'a Spawned);
+type CountedNode<'a> = (NodeState<'a>, &'a SpawnCounts);
 
 /// Returns what is missing in each of these groups of nodes, in an order that is the same in every
 /// run. The nodes of a group run the same executable.
-pub(crate) fn of<'a>(groups: impl Iterator<Item = &'a [CountedNode<'a>]>) -> Vec<MissingParties> {
+pub(crate) fn find_missing_parties<'a>(
+    groups: impl Iterator<Item = &'a [CountedNode<'a>]>,
+) -> Vec<MissingParties> {
     let mut missing = Vec::new();
     for group in groups {
         if group.len() < MIN_COMPARED_NODES {
@@ -73,7 +75,7 @@ fn find_missing_kinds(
 
         if own_count < usual_count
             && others_agree
-            && let Some(example) = actor.party(reference.id, None)
+            && let Some(example) = actor.to_party(reference.id, None)
         {
             missing.push(MissingParties {
                 node: node.id.clone(),
@@ -91,7 +93,7 @@ fn background_actors<'a>(node: &NodeState<'a>) -> HashMap<u64, &'a Actor> {
     let mut actor_by_kind: HashMap<u64, &Actor> = node
         .actors
         .iter()
-        .map(|actor| (actor.spawned, actor))
+        .map(|actor| (actor.spawn_id, actor))
         .collect();
 
     actor_by_kind.retain(|kind, actor| {
@@ -99,7 +101,7 @@ fn background_actors<'a>(node: &NodeState<'a>) -> HashMap<u64, &'a Actor> {
         let is_spawned_by_node = *kind != 0;
         let serves_client = actor.is_handler
             || actor
-                .resources()
+                .held_resources()
                 .any(|resource| may_lead_to_client(node.sockets, resource));
         is_spawned_by_node && !serves_client
     });
@@ -112,7 +114,9 @@ fn may_lead_to_client(sockets: &Sockets, resource: Resource) -> bool {
         return false;
     };
     match sockets.open.get(&descriptor) {
-        Some(socket) => !socket.is_listener && sockets.listener(socket.endpoint.local).is_some(),
+        Some(socket) => {
+            !socket.is_listener && sockets.listener_for(socket.endpoint.local).is_some()
+        }
         // The socket was opened after the node's sockets were read.
         None => true,
     }
@@ -131,14 +135,14 @@ mod tests {
     fn task(kind: u64) -> Actor {
         let location = Location::parse(&format!("src/kv.rs:{kind}")).unwrap();
         Actor {
-            spawned: kind,
+            spawn_id: kind,
             frames: [StackFrame::with_location("kv::flush".into(), location, "")].into(),
             ..Actor::default()
         }
     }
 
-    fn count_kinds(kinds: &[u64]) -> Spawned {
-        let mut counts = Spawned::new();
+    fn count_kinds(kinds: &[u64]) -> SpawnCounts {
+        let mut counts = SpawnCounts::new();
         for kind in kinds {
             *counts.entry(*kind).or_default() += 1;
         }
@@ -153,7 +157,7 @@ mod tests {
             .iter()
             .map(|kinds| kinds.iter().copied().map(task).collect())
             .collect();
-        let counts: Vec<Spawned> = nodes.iter().map(|kinds| count_kinds(kinds)).collect();
+        let counts: Vec<SpawnCounts> = nodes.iter().map(|kinds| count_kinds(kinds)).collect();
 
         let states = tasks.iter().map(|actors| NodeState {
             id: &id,
@@ -162,7 +166,7 @@ mod tests {
         });
         let group: Vec<CountedNode<'_>> = states.zip(&counts).collect();
 
-        of([&group[..]].into_iter())
+        find_missing_parties([&group[..]].into_iter())
             .iter()
             .map(|missing| missing.counts)
             .collect()
@@ -171,13 +175,13 @@ mod tests {
     #[test]
     fn a_task_with_a_new_socket_is_no_background_work() {
         let holder = Actor {
-            spawned: 8,
-            holds: vec![Holding::Sure(Resource::Socket(3))],
+            spawn_id: 8,
+            holds: vec![Holding::Certain(Resource::Socket(3))],
             ..Actor::default()
         };
         let actors = [
             Actor {
-                spawned: 7,
+                spawn_id: 7,
                 ..Actor::default()
             },
             holder,

@@ -26,10 +26,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::os::{self, Counters, Motion};
+use crate::os::{self, Motion, ThreadCounters};
 use crate::traced::actor::{Actor, Holding, Progress, Resource};
-use crate::traced::progress::{Baseline, Pace};
-use crate::traced::tasks::{Task, TaskSample, Tasks};
+use crate::traced::progress::{Baseline, SamplingPace};
+use crate::traced::tasks::{Task, TaskReader, TaskSample};
 use crate::traced::thread::Thread;
 
 /// Of several tasks with identical frames, at most this many are watched. The others are assumed to
@@ -51,7 +51,7 @@ pub(super) struct WatchedProcess<'a> {
     pub(super) threads: &'a [Thread],
     /// The threads that run user code. They correspond to the first entries of the node's actors.
     pub(super) user_threads: &'a [&'a Thread],
-    pub(super) tasks: Option<&'a Tasks<'a>>,
+    pub(super) tasks: Option<&'a TaskReader<'a>>,
 }
 
 /// A task, and the observations made while watching it.
@@ -117,7 +117,7 @@ impl WatchedTask {
 
     /// Returns whether the thread's sampled stack has the task's address, as it does during a poll.
     fn is_on_stack_of(&self, thread: &Thread) -> bool {
-        thread.words.contains(&self.task.address)
+        thread.stack_words.contains(&self.task.address)
     }
 }
 
@@ -171,7 +171,7 @@ pub(super) fn watch(
 struct Watcher<'a> {
     process: &'a WatchedProcess<'a>,
     tasks: Vec<WatchedTask>,
-    pace: Pace,
+    pace: SamplingPace,
     started_at: Instant,
 }
 
@@ -182,7 +182,7 @@ impl<'a> Watcher<'a> {
         Self {
             process,
             tasks,
-            pace: Pace::new(tids, has_runnable_task),
+            pace: SamplingPace::new(tids, has_runnable_task),
             started_at: Instant::now(),
         }
     }
@@ -211,9 +211,9 @@ impl<'a> Watcher<'a> {
     fn sample_tasks(&mut self) {
         let mut groups = group_similar_tasks(&mut self.tasks);
 
-        for _ in 0..self.pace.rounds() {
+        for _ in 0..self.pace.planned_rounds() {
             // The rounds also let time pass for the threads, so they are needed without tasks, too.
-            self.pace.next_round();
+            self.pace.wait_for_next_round();
             let Some(tasks) = self.process.tasks else {
                 continue;
             };
@@ -249,7 +249,7 @@ impl<'a> Watcher<'a> {
 
             let time_without_wait = self.time_without_wait(thread);
             actor.progress = finding.progress;
-            actor.computed = match finding.progress {
+            actor.spin_time = match finding.progress {
                 Progress::Spins => time_without_wait,
                 _ => None,
             };
@@ -271,7 +271,7 @@ impl<'a> Watcher<'a> {
 
         // The snapshots of an unanswered request may show that the thread was in the same blocking
         // call long before its stack was sampled.
-        let history = self.process.baseline.of(tid);
+        let history = self.process.baseline.thread(tid);
         let has_long_been_blocked = history.is_some_and(|history| {
             history.asleep_at == Some(thread.stack_pointer)
                 && history.unchanged_for >= MIN_STALL_TIME
@@ -280,7 +280,7 @@ impl<'a> Watcher<'a> {
             return ThreadFinding::settled(Progress::BlocksRuntime);
         }
 
-        let Some((history, now)) = history.zip(Counters::of(tid)) else {
+        let Some((history, now)) = history.zip(ThreadCounters::read(tid)) else {
             return ThreadFinding::settled(Progress::Moves);
         };
         let call = os::blocked_call(self.process.pid, tid);
@@ -292,7 +292,8 @@ impl<'a> Watcher<'a> {
                 .iter()
                 .filter(|watched| actor.is_in_runtime && watched.is_on_stack_of(thread))
         };
-        let task_never_yields = own_tasks().any(|task| task.running_rounds == self.pace.taken());
+        let task_never_yields =
+            own_tasks().any(|task| task.running_rounds == self.pace.completed_rounds());
         let task_spins_and_yields = !task_never_yields
             && own_tasks().any(|task| {
                 let is_alone = false;
@@ -300,7 +301,7 @@ impl<'a> Watcher<'a> {
                     .shows_spin(task.running_rounds, task.runnable_rounds, is_alone)
             });
 
-        let motion = history.counters.until(now);
+        let motion = history.counters.motion_until(now);
         let progress = match motion {
             Motion::Undecided => {
                 return ThreadFinding {
@@ -342,8 +343,8 @@ impl<'a> Watcher<'a> {
     /// Returns how long a spinning thread has been seen to run without a wait.
     fn time_without_wait(&self, thread: &Thread) -> Option<Duration> {
         let tid = thread.tid?;
-        let history = self.process.baseline.of(tid)?;
-        let now = Counters::of(tid)?;
+        let history = self.process.baseline.thread(tid)?;
+        let now = ThreadCounters::read(tid)?;
 
         let before_sample = if history.asleep_at.is_none() {
             history.unchanged_for
@@ -371,7 +372,7 @@ impl<'a> Watcher<'a> {
         let mostly_runnable_tasks = self
             .tasks
             .iter()
-            .filter(|watched| watched.runnable_rounds > self.pace.taken() / 2)
+            .filter(|watched| watched.runnable_rounds > self.pace.completed_rounds() / 2)
             .count();
         let spins = |watched: &WatchedTask| {
             // The task is alone if no other work can have delayed it in the run queue.
@@ -398,7 +399,7 @@ fn group_similar_tasks(tasks: &mut [WatchedTask]) -> Vec<Vec<&mut WatchedTask>> 
     for watched in tasks {
         let first_wait = watched.sample.branches.first().map(|branch| {
             let place = branch.frames.as_ptr();
-            (place, branch.is_contended(), branch.leaves_messages())
+            (place, branch.is_contended(), branch.neglects_messages())
         });
         let was_runnable = watched.sample.is_runnable() || watched.runnable_rounds > 0;
         groups
@@ -429,13 +430,13 @@ fn attribute_to_polling_thread(
             continue;
         }
 
-        for resource in branches.iter().flat_map(Actor::resources) {
+        for resource in branches.iter().flat_map(Actor::held_resources) {
             if !matches!(resource, Resource::Memory(_)) {
-                actor.holds.push(Holding::Sure(resource));
+                actor.holds.push(Holding::Certain(resource));
             }
         }
         let task = Resource::Memory(watched.task.address);
-        actor.holds.push(Holding::Sure(task));
+        actor.holds.push(Holding::Certain(task));
         for holding in branches.iter().flat_map(|branch| &branch.holds) {
             if is_queued_or_doubtful(holding) {
                 actor.holds.push(*holding);

@@ -14,7 +14,7 @@ use peer_base::util::sort;
 use super::chains::{ChainFinder, FollowedChain};
 use super::graph::{Edge, WaitGraph};
 use crate::traced::sockets::{Endpoint, Socket, Sockets};
-use crate::traced::traffic::connections::{FAILURE_WINDOW, ObservedRequest, Tracked};
+use crate::traced::traffic::connections::{FAILURE_WINDOW, ObservedRequest, TrackedConnection};
 use crate::traced::traffic::exchange::RequestStatus;
 
 /// A request younger than this is not reported, because it may simply still be in progress.
@@ -36,8 +36,8 @@ pub(crate) enum Framing {
 
 /// The test's connections, and the context needed to decide whether their requests are unanswered.
 #[derive(Clone, Copy)]
-pub(crate) struct Clients<'a> {
-    pub(crate) connections: &'a [Tracked],
+pub(crate) struct TestConnections<'a> {
+    pub(crate) connections: &'a [TrackedConnection],
     /// The framing of each node, by node index.
     pub(crate) framings: &'a [Framing],
     /// The period in which a request may have caused the failure. It ends with the failure.
@@ -80,12 +80,12 @@ struct CandidateRank {
     sent_at: Reverse<Instant>,
 }
 
-impl Clients<'_> {
+impl TestConnections<'_> {
     /// Returns the last request on a connection to a node, as interpreted for that node's protocol.
     /// With a `graph`, the code that serves the connection helps to decide on the protocol.
     pub(crate) fn last_request(
         self,
-        connection: &Tracked,
+        connection: &TrackedConnection,
         node: usize,
         graph: Option<&WaitGraph<'_>>,
     ) -> Option<ObservedRequest> {
@@ -133,9 +133,13 @@ impl Clients<'_> {
     }
 
     /// Returns the last request on a connection, if it may have caused the failure.
-    fn candidate_on(self, connection: &Tracked, graph: &WaitGraph<'_>) -> Option<Candidate> {
+    fn candidate_on(
+        self,
+        connection: &TrackedConnection,
+        graph: &WaitGraph<'_>,
+    ) -> Option<Candidate> {
         let sockets = graph.nodes.iter().map(|node| node.sockets);
-        let node = server(sockets, connection.endpoint)?;
+        let node = find_server(sockets, connection.endpoint)?;
         let observed = self.last_request(connection, node, Some(graph))?;
 
         let is_relevant = observed.may_explain(self.period) && observed.age() >= MIN_REPORTED_AGE;
@@ -222,12 +226,14 @@ impl Clients<'_> {
         chains: &ChainFinder<'_>,
     ) -> Option<HungRequest> {
         let graph = chains.graph;
-        let listener = graph.nodes[node].sockets.listener(socket.endpoint.local);
+        let listener = graph.nodes[node]
+            .sockets
+            .listener_for(socket.endpoint.local);
         if listener.is_none() || !self.may_lack_answer(node, socket, graph) {
             return None;
         }
 
-        let edge = graph.edge_to_other_end(socket.endpoint.other(), None)?;
+        let edge = graph.edge_to_other_end(socket.endpoint.other_end(), None)?;
         if !is_server_busy(graph, edge) {
             return None;
         }
@@ -250,7 +256,7 @@ impl Clients<'_> {
 
     /// Returns whether the client of a node's socket may have missed an answer.
     fn may_lack_answer(self, node: usize, socket: &Socket, graph: &WaitGraph<'_>) -> bool {
-        let client_end = socket.endpoint.other();
+        let client_end = socket.endpoint.other_end();
         let tests_connection = self
             .connections
             .iter()
@@ -314,14 +320,14 @@ fn shows_pending_request(graph: &WaitGraph<'_>, followed: &FollowedChain) -> boo
 
 /// Returns the index of the node that one of the test's connections leads to. The node may have
 /// closed its end.
-pub(crate) fn server<'a>(
+pub(crate) fn find_server<'a>(
     nodes: impl Iterator<Item = &'a Sockets> + Clone,
     client_end: Endpoint,
 ) -> Option<usize> {
     let mut listening = nodes
         .clone()
         .enumerate()
-        .filter(|(_, sockets)| sockets.listener(client_end.remote).is_some());
+        .filter(|(_, sockets)| sockets.listener_for(client_end.remote).is_some());
     let (first, _) = listening.next()?;
     let is_only_listener = listening.next().is_none();
     if is_only_listener {
@@ -332,5 +338,5 @@ pub(crate) fn server<'a>(
     // has this connection.
     nodes
         .into_iter()
-        .position(|sockets| sockets.serves(client_end.other()))
+        .position(|sockets| sockets.serves(client_end.other_end()))
 }

@@ -24,7 +24,7 @@ pub fn may_hang(pids: &[u32]) -> bool {
     }
 
     let (connections, now) = unanswered::read_connections();
-    let period = connections::period(None, now);
+    let period = connections::period_before_failure(None, now);
     let has_unanswered_request = connections
         .iter()
         .filter_map(|connection| connection.http2_request)

@@ -8,7 +8,7 @@ use addr2line::gimli::{
     UnitOffset,
 };
 
-use crate::traced::code::units::{self, Data, Unit, Units};
+use crate::traced::code::units::{self, DwarfBytes, Unit, Units};
 
 /// The offset of an entry in `.debug_info`.
 pub(super) type EntryId = usize;
@@ -22,7 +22,7 @@ pub(super) struct Declaration {
 /// An entry of the DWARF debug information, together with the compilation unit that contains it.
 pub(super) struct DwarfEntry {
     unit: Unit,
-    entry: DebuggingInformationEntry<Data>,
+    entry: DebuggingInformationEntry<DwarfBytes>,
 }
 
 impl DwarfEntry {
@@ -62,14 +62,14 @@ impl DwarfEntry {
         self.reference(gimli::DW_AT_type)
     }
 
-    fn operations(&self, attribute: DwAt) -> Option<OperationIter<Data>> {
+    fn operations(&self, attribute: DwAt) -> Option<OperationIter<DwarfBytes>> {
         let expression = self.entry.attr(attribute)?.exprloc_value()?;
         Some(expression.operations(self.unit.encoding()))
     }
 
     /// Returns the operation of a DWARF expression attribute, if the expression consists of exactly
     /// one operation.
-    pub(super) fn single_operation(&self, attribute: DwAt) -> Option<Operation<Data>> {
+    pub(super) fn single_operation(&self, attribute: DwAt) -> Option<Operation<DwarfBytes>> {
         let mut operations = self.operations(attribute)?;
         let first = operations.next().ok()??;
         match operations.next() {
@@ -80,7 +80,7 @@ impl DwarfEntry {
 
     /// Returns the operations of the entry's DWARF location expression. Returns `None` unless a
     /// single expression applies throughout the entry's scope.
-    pub(super) fn location(&self) -> Option<Vec<Operation<Data>>> {
+    pub(super) fn location(&self) -> Option<Vec<Operation<DwarfBytes>>> {
         let mut operations = self.operations(gimli::DW_AT_location)?;
         let mut location = Vec::new();
         while let Some(operation) = operations.next().ok()? {

@@ -7,7 +7,7 @@ use addr2line::gimli::{self, Operation, Register};
 
 use super::entries::{DebugInfo, DwarfEntry, EntryId};
 use super::source_code::{self, VariableUse};
-use crate::traced::memory::Reader;
+use crate::traced::memory::MemoryReader;
 use crate::traced::thread::PhysicalFrame;
 
 /// The DWARF register numbers of the stack pointer and the frame pointer, in the order of
@@ -42,7 +42,7 @@ impl Variable {
         load_base: u64,
     ) -> Option<Vec<Self>> {
         let function = debug_info.at_address(call.start.checked_sub(load_base)?)?;
-        let current_line = u64::from(call.users_line?);
+        let current_line = u64::from(call.user_line?);
         let frame_register = frame_register(&function)?;
         let entries = function.variables_in_scope(call.address.checked_sub(load_base)?);
 
@@ -94,11 +94,15 @@ impl Variable {
     }
 
     /// Computes the variable's address in the stack frame `call`.
-    pub(super) fn address(&self, call: &PhysicalFrame, memory: &mut Reader<'_>) -> Option<u64> {
+    pub(super) fn address(
+        &self,
+        call: &PhysicalFrame,
+        memory: &mut MemoryReader<'_>,
+    ) -> Option<u64> {
         let (first, rest) = self.offsets.split_first()?;
         let mut address = call.registers[self.register].wrapping_add_signed(*first);
         for offset in rest {
-            address = memory.word(address)?.wrapping_add_signed(*offset);
+            address = memory.read_word(address)?.wrapping_add_signed(*offset);
         }
         Some(address)
     }

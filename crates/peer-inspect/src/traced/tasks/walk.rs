@@ -32,7 +32,7 @@ use super::plan::{Action, Plan, Plans, SlicePlan, VariantPlan, WaitingFunction};
 use super::queue::QueueLayout;
 use super::types::{Discriminant, PointerRoute};
 use crate::traced::actor::{Actor, Holding, Resource, Wait, WaitKind};
-use crate::traced::memory::Reader;
+use crate::traced::memory::MemoryReader;
 
 /// The maximum number of values that are read from one task.
 const MAX_VALUES: u32 = 4000;
@@ -80,7 +80,7 @@ struct Checkpoint {
 pub(super) struct Walk<'a> {
     plans: &'a mut Plans,
     stacks: &'a mut InternedStacks,
-    memory: Reader<'a>,
+    memory: MemoryReader<'a>,
     /// The address at which the executable is loaded.
     load_base: u64,
     /// How many more values may be read.
@@ -102,7 +102,7 @@ impl<'a> Walk<'a> {
     pub(super) fn new(
         plans: &'a mut Plans,
         stacks: &'a mut InternedStacks,
-        memory: Reader<'a>,
+        memory: MemoryReader<'a>,
         load_base: u64,
     ) -> Self {
         Self {
@@ -265,7 +265,9 @@ impl<'a> Walk<'a> {
                 pointer_offset,
                 vtable_offset,
             } => {
-                let vtable = self.memory.word(address.wrapping_add(*vtable_offset))?;
+                let vtable = self
+                    .memory
+                    .read_word(address.wrapping_add(*vtable_offset))?;
                 let vtable_in_file = vtable.checked_sub(self.load_base)?;
                 let plan = self.plans.for_trait_object(vtable_in_file)?;
                 self.read_pointee(plan, address.wrapping_add(*pointer_offset), *context)?;
@@ -284,7 +286,7 @@ impl<'a> Walk<'a> {
     ) -> Option<&'static Plan> {
         let value = self
             .memory
-            .number(address.wrapping_add(discriminant.offset), discriminant.size)?;
+            .read_number(address.wrapping_add(discriminant.offset), discriminant.size)?;
 
         let variant_with = |value: Option<u64>| {
             variants
@@ -311,7 +313,7 @@ impl<'a> Walk<'a> {
         let start = self.follow_route(address, PointerRoute::direct(slice.pointer_offset))?;
         let length = self
             .memory
-            .word(address.wrapping_add(slice.length_offset))?;
+            .read_word(address.wrapping_add(slice.length_offset))?;
 
         for index in 0..length.min(MAX_SLICE_ELEMENTS) {
             let element = start.wrapping_add(slice.element_size.wrapping_mul(index));
@@ -328,7 +330,7 @@ impl<'a> Walk<'a> {
 
         let holdings = self.holdings.split_off(start.holdings);
         self.holdings
-            .extend(holdings.into_iter().filter_map(Holding::doubted));
+            .extend(holdings.into_iter().filter_map(Holding::into_doubtful));
     }
 
     /// Reads a library future that carries requests over a connection. Each request handler inside
@@ -346,7 +348,7 @@ impl<'a> Walk<'a> {
         self.push_wait(WaitKind::Io, None, "");
 
         let connection = holdings.iter().find_map(|holding| match *holding {
-            Holding::Sure(resource @ (Resource::Socket(_) | Resource::Stream(..))) => {
+            Holding::Certain(resource @ (Resource::Socket(_) | Resource::Stream(..))) => {
                 Some(resource)
             }
             _ => None,
@@ -356,7 +358,7 @@ impl<'a> Walk<'a> {
         if !handlers.is_empty() {
             if let Some(connection) = connection {
                 for handler in handlers {
-                    handler.holds.push(Holding::Sure(connection));
+                    handler.holds.push(Holding::Certain(connection));
                 }
             }
             return;
@@ -400,7 +402,7 @@ impl<'a> Walk<'a> {
         self.values_left += reserved;
 
         for holding in self.holdings.split_off(start.holdings) {
-            if let Holding::Sure(Resource::Memory(resource)) = holding {
+            if let Holding::Certain(Resource::Memory(resource)) = holding {
                 self.holdings.push(Holding::Queued(resource));
             }
         }
@@ -419,9 +421,15 @@ impl<'a> Walk<'a> {
         let next_position = self.read_word_by_route(receiver, queue.position)?;
 
         for _ in 0..MAX_QUEUE_BLOCKS {
-            let block_position = self.memory.word(block.wrapping_add(layout.start_offset))?;
-            let filled_slots = self.memory.word(block.wrapping_add(layout.filled_offset))?;
-            let next_block = self.memory.word(block.wrapping_add(layout.next_offset));
+            let block_position = self
+                .memory
+                .read_word(block.wrapping_add(layout.start_offset))?;
+            let filled_slots = self
+                .memory
+                .read_word(block.wrapping_add(layout.filled_offset))?;
+            let next_block = self
+                .memory
+                .read_word(block.wrapping_add(layout.next_offset));
 
             let first_unread_slot = next_position.saturating_sub(block_position);
             for slot in first_unread_slot..queue.slots_per_block {
@@ -465,7 +473,7 @@ impl<'a> Walk<'a> {
             }
             LibraryValue::Held(route) => {
                 let resource = Resource::Memory(self.follow_route(address, route)?);
-                self.holdings.push(Holding::Sure(resource));
+                self.holdings.push(Holding::Certain(resource));
             }
             LibraryValue::Receiver(routes) => self.read_receiver(routes, address)?,
             LibraryValue::Socket {
@@ -473,9 +481,11 @@ impl<'a> Walk<'a> {
                 is_awaited,
             } => {
                 let descriptor_address = address.wrapping_add(descriptor_offset);
-                let descriptor = self.memory.number(descriptor_address, DESCRIPTOR_SIZE)?;
+                let descriptor = self
+                    .memory
+                    .read_number(descriptor_address, DESCRIPTOR_SIZE)?;
                 let socket = Resource::Socket(descriptor);
-                self.holdings.push(Holding::Sure(socket));
+                self.holdings.push(Holding::Certain(socket));
                 if is_awaited {
                     self.push_wait(WaitKind::Io, Some(socket), type_name);
                 }
@@ -486,9 +496,9 @@ impl<'a> Walk<'a> {
             } => {
                 let multiplexer = self.follow_route(address, multiplexer)?;
                 let id_address = address.wrapping_add(id_offset);
-                let id = self.memory.number(id_address, STREAM_ID_SIZE)?;
+                let id = self.memory.read_number(id_address, STREAM_ID_SIZE)?;
                 let stream = Resource::Stream(multiplexer, id);
-                self.holdings.push(Holding::Sure(stream));
+                self.holdings.push(Holding::Certain(stream));
             }
             LibraryValue::Multiplexer(route) => {
                 let multiplexer = self.follow_route(address, route)?;
@@ -504,7 +514,7 @@ impl<'a> Walk<'a> {
             && let Some(semaphore) = self.follow_route(address, route)
         {
             self.holdings
-                .push(Holding::Sure(Resource::Memory(semaphore)));
+                .push(Holding::Certain(Resource::Memory(semaphore)));
         }
 
         let sent = self.read_word_by_route(address, routes.sent_count)?;
@@ -532,7 +542,7 @@ impl<'a> Walk<'a> {
     fn follow_route(&mut self, address: u64, route: PointerRoute) -> Option<u64> {
         let pointer = self
             .memory
-            .word(address.wrapping_add(route.pointer_offset))?;
+            .read_word(address.wrapping_add(route.pointer_offset))?;
         if pointer == 0 {
             return None;
         }
@@ -541,6 +551,6 @@ impl<'a> Walk<'a> {
 
     fn read_word_by_route(&mut self, address: u64, route: PointerRoute) -> Option<u64> {
         let target = self.follow_route(address, route)?;
-        self.memory.word(target)
+        self.memory.read_word(target)
     }
 }

@@ -29,7 +29,7 @@ const MAX_GAP_BETWEEN_READINGS: Duration = Duration::from_secs(5);
 /// The last request is tracked in two interpretations, because the protocol is unknown until the
 /// server is identified.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Tracked {
+pub(crate) struct TrackedConnection {
     pub(crate) endpoint: Endpoint,
     /// When the connection was first seen, and when it was last seen.
     pub(crate) seen: [Instant; 2],
@@ -39,7 +39,7 @@ pub(crate) struct Tracked {
     pub(crate) plain_request: Option<ObservedRequest>,
 }
 
-impl Tracked {
+impl TrackedConnection {
     /// Records that the reading at `now` has found the connection closed.
     fn record_close(&mut self, now: Instant) {
         let [_, last_seen_at] = self.seen;
@@ -103,7 +103,7 @@ impl ObservedRequest {
 
 /// Returns the period in which a request must have been open to explain a failure. It begins
 /// shortly before the failure, or at `since` if that is earlier.
-pub(crate) fn period(since: Option<Instant>, failed_at: Instant) -> Range<Instant> {
+pub(crate) fn period_before_failure(since: Option<Instant>, failed_at: Instant) -> Range<Instant> {
     let shortly_before = failed_at.checked_sub(FAILURE_WINDOW).unwrap_or(failed_at);
     let start = since.map_or(shortly_before, |since| since.min(shortly_before));
     start..failed_at
@@ -119,7 +119,7 @@ pub(super) struct ReceivedReplies {
 }
 
 struct OpenConnection {
-    tracked: Tracked,
+    tracked: TrackedConnection,
     exchange: Http2Exchange,
     /// The estimated number of replies so far.
     reply_count: u32,
@@ -130,7 +130,7 @@ impl OpenConnection {
     fn new(descriptor: RawFd, now: Instant) -> Option<Self> {
         let (local, remote) = os::connection_addresses(descriptor)?;
         Some(Self {
-            tracked: Tracked {
+            tracked: TrackedConnection {
                 endpoint: Endpoint::new(local, remote),
                 seen: [now, now],
                 http2_request: None,
@@ -163,7 +163,7 @@ pub(super) struct Connections {
     /// The open connections, keyed by socket inode.
     open: BTreeMap<u64, OpenConnection>,
     /// The closed connections, oldest first.
-    closed: VecDeque<Tracked>,
+    closed: VecDeque<TrackedConnection>,
     /// The replies on all connections, oldest first.
     pub(super) replies: VecDeque<ReceivedReplies>,
     last_read_at: Option<Instant>,
@@ -250,7 +250,7 @@ impl Connections {
     }
 
     /// Returns the closed connections, followed by the open ones.
-    pub(super) fn all(&self) -> Vec<Tracked> {
+    pub(super) fn all(&self) -> Vec<TrackedConnection> {
         let open = self.open.values().map(|connection| &connection.tracked);
         self.closed.iter().chain(open).copied().collect()
     }

@@ -25,7 +25,7 @@
 use std::cmp::Ordering;
 use std::time::{Duration, Instant};
 
-use crate::os::{Flow, TcpCounters};
+use crate::os::{TcpCounters, TcpFlow};
 
 /// The size of an HTTP/2 frame without a payload, in bytes.
 const FRAME_HEADER_SIZE: u64 = 9;
@@ -241,7 +241,7 @@ struct Transfer {
 }
 
 impl Transfer {
-    fn between(before: Flow, now: Flow) -> Self {
+    fn between(before: TcpFlow, now: TcpFlow) -> Self {
         Self {
             bytes: now.bytes.saturating_sub(before.bytes),
             segments: now.segments.wrapping_sub(before.segments).into(),
@@ -294,7 +294,7 @@ mod tests {
     /// The preface and the handshakes of an HTTP/2 connection.
     const HTTP2: [Step; 6] = [Send(24), Send(46), Receive(40), Receive(9), Send(9), Read];
 
-    fn add_segment(flow: &mut Flow, bytes: u64) {
+    fn add_segment(flow: &mut TcpFlow, bytes: u64) {
         flow.bytes += bytes;
         flow.segments += 1;
         flow.age = Duration::ZERO;

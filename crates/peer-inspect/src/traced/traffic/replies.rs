@@ -26,11 +26,11 @@ pub fn count_replies() {
 /// any client counts as one reply, for as long as the kernel remembers it. Nodes also connect to
 /// each other, so closed connections count only on the `client_ports`, if any are known.
 pub fn replies(pids: &[u32], client_ports: &[u16]) -> Vec<ReplyBatch> {
-    let sockets = Sockets::of_all(pids);
+    let sockets = Sockets::read_all(pids);
     let is_served = |address: SocketAddr| {
         sockets
             .values()
-            .any(|sockets| sockets.listener(address).is_some())
+            .any(|sockets| sockets.listener_for(address).is_some())
     };
     // The processes of one network namespace share the kernel's table of connections.
     let pid_by_namespace: HashMap<_, _> = pids
@@ -42,7 +42,7 @@ pub fn replies(pids: &[u32], client_ports: &[u16]) -> Vec<ReplyBatch> {
     received.retain(|replies| is_served(replies.endpoint.remote));
     let counted_ends: HashSet<Endpoint> = received
         .iter()
-        .flat_map(|replies| [replies.endpoint, replies.endpoint.other()])
+        .flat_map(|replies| [replies.endpoint, replies.endpoint.other_end()])
         .collect();
 
     let mut batches = Vec::new();

@@ -34,13 +34,13 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::{setting, sort};
 
-use super::connections::{ObservedRequest, Tracked};
+use super::connections::{ObservedRequest, TrackedConnection};
 use super::exchange::RequestStatus;
 use crate::os::ProcDir;
 use crate::traced::budget;
 use crate::traced::memory::Memory;
 use crate::traced::module::Module;
-use crate::traced::progress::Unchanged;
+use crate::traced::progress::UnchangedThreads;
 use crate::traced::sockets::{Endpoint, Sockets};
 
 /// How long a request must be unanswered before the first snapshot is taken.
@@ -126,13 +126,13 @@ pub(crate) enum HeapCopies {
 }
 
 /// The state of the nodes in the last snapshot before a failure, keyed by process id.
-pub(crate) struct Past {
-    pub(crate) at: Instant,
+pub(crate) struct PastState {
+    pub(crate) taken_at: Instant,
     /// If the request has got its answer since, its port, and how long it had waited at the time of
     /// the snapshot.
     pub(crate) answered: Option<(u16, Duration)>,
     pub(crate) sockets: HashMap<u32, Sockets>,
-    pub(crate) memories: HashMap<u32, HeapCopies>,
+    pub(crate) heap_copies: HashMap<u32, HeapCopies>,
 }
 
 /// The result of an attempt to copy the heap of a node.
@@ -177,7 +177,7 @@ pub(super) struct RequestSnapshots {
     /// The requests that need no snapshot, because they were not sent to a node or have been
     /// answered.
     ignored: HashSet<RequestKey>,
-    pub(super) unchanged: Unchanged,
+    pub(super) unchanged: UnchangedThreads,
 }
 
 impl RequestSnapshots {
@@ -186,9 +186,9 @@ impl RequestSnapshots {
     pub(super) fn update(
         &mut self,
         read_pids: &dyn Fn() -> Vec<u32>,
-        connections: &[Tracked],
+        connections: &[TrackedConnection],
         now: Instant,
-        read_again: impl Fn() -> (Vec<Tracked>, Instant),
+        read_again: impl Fn() -> (Vec<TrackedConnection>, Instant),
     ) {
         let requests: Vec<LastRequest> = last_requests(connections).collect();
         self.ignored
@@ -224,7 +224,7 @@ impl RequestSnapshots {
 
             let sockets = cached_sockets
                 .take()
-                .unwrap_or_else(|| Sockets::of_all(&pids));
+                .unwrap_or_else(|| Sockets::read_all(&pids));
             let Some(server) = find_server(&sockets, request.key.endpoint) else {
                 cached_sockets = Some(sockets);
                 self.ignored.insert(request.key);
@@ -301,7 +301,7 @@ impl RequestSnapshots {
         &mut self,
         snapshot: Snapshot,
         request: LastRequest,
-        connections: &[Tracked],
+        connections: &[TrackedConnection],
         finished_at: Instant,
     ) {
         let cost = finished_at - snapshot.taken_at;
@@ -357,7 +357,7 @@ impl RequestSnapshots {
     /// Copies a node's heap. Returns `None` if the node needs no copy, or cannot be read.
     fn copy_heap(&mut self, pid: u32, request: LastRequest) -> Option<HeapCopy> {
         let total_limit = max_total_size(request.status(), read_trace_setting(pid))?;
-        let memory = Memory::of(pid).ok()?;
+        let memory = Memory::open(pid).ok()?;
         let earlier_copy = self
             .snapshots
             .iter()
@@ -366,27 +366,28 @@ impl RequestSnapshots {
 
         // A later copy shares its unchanged parts with the earlier one, so it may fit even if less
         // than its full size is left.
-        let room = if earlier_copy.is_some() && budget::left(budget::TOTAL) > 0 {
+        let room = if earlier_copy.is_some() && budget::remaining_bytes(budget::MAX_TOTAL_BYTES) > 0
+        {
             total_limit
         } else {
-            budget::left(total_limit)
+            budget::remaining_bytes(total_limit)
         };
         // Check the budget before calling `drops_abandoned_handlers`, because that function loads
         // the server's symbols, which also takes memory.
-        if memory.size() > room.min(MAX_HEAP_SIZE) {
+        if memory.used_bytes() > room.min(MAX_HEAP_SIZE) {
             return Some(HeapCopy::NoRoom);
         }
         if !drops_abandoned_handlers(pid) {
             return None;
         }
 
-        let mut copy = memory.copied(total_limit, earlier_copy.as_deref());
+        let mut copy = memory.into_copy(total_limit, earlier_copy.as_deref());
         if copy.is_none() {
             // Free memory, and then try once more.
             let had_older_snapshots = self.snapshots.len() > 1;
             self.keep_only_last_snapshot_for(request.key);
-            if had_older_snapshots && let Ok(memory) = Memory::of(pid) {
-                copy = memory.copied(total_limit, earlier_copy.as_deref());
+            if had_older_snapshots && let Ok(memory) = Memory::open(pid) {
+                copy = memory.into_copy(total_limit, earlier_copy.as_deref());
             }
         }
 
@@ -411,7 +412,7 @@ impl RequestSnapshots {
     /// `connections` were read at `now`.
     pub(super) fn has_copies_for_abandoned_request(
         &self,
-        connections: &[Tracked],
+        connections: &[TrackedConnection],
         now: Instant,
     ) -> bool {
         let Some(snapshot) = self.snapshots.last() else {
@@ -428,7 +429,11 @@ impl RequestSnapshots {
 
     /// Returns the state of the nodes during an unanswered request, if that request lasted into
     /// `period`.
-    pub(super) fn past(&self, connections: &[Tracked], period: &Range<Instant>) -> Option<Past> {
+    pub(super) fn past(
+        &self,
+        connections: &[TrackedConnection],
+        period: &Range<Instant>,
+    ) -> Option<PastState> {
         let [older, newer] = self.snapshots.first_chunk()?;
         if older.request != newer.request {
             return None;
@@ -455,17 +460,17 @@ impl RequestSnapshots {
             memories.insert(pid, copies);
         }
 
-        Some(Past {
-            at: newer.taken_at,
+        Some(PastState {
+            taken_at: newer.taken_at,
             answered: is_answered_since.then_some((port, waited)),
             sockets: newer.sockets.clone(),
-            memories,
+            heap_copies: memories,
         })
     }
 }
 
 /// Returns the last request of each connection that has one.
-fn last_requests(connections: &[Tracked]) -> impl Iterator<Item = LastRequest> {
+fn last_requests(connections: &[TrackedConnection]) -> impl Iterator<Item = LastRequest> {
     connections.iter().filter_map(|connection| {
         let observed = connection.http2_request?;
         let key = RequestKey {
@@ -480,7 +485,7 @@ fn last_requests(connections: &[Tracked]) -> impl Iterator<Item = LastRequest> {
 fn find_server(sockets: &HashMap<u32, Sockets>, client_end: Endpoint) -> Option<u32> {
     sockets
         .iter()
-        .find(|(_, sockets)| sockets.serves(client_end.other()))
+        .find(|(_, sockets)| sockets.serves(client_end.other_end()))
         .map(|(pid, _)| *pid)
 }
 
@@ -489,7 +494,7 @@ fn find_server(sockets: &HashMap<u32, Sockets>, client_end: Endpoint) -> Option<
 fn max_total_size(status: RequestStatus, trace_setting: Option<bool>) -> Option<u64> {
     match (trace_setting, status) {
         (Some(false), _) | (None, RequestStatus::Answered) => None,
-        (Some(true), _) | (None, RequestStatus::Unanswered) => Some(budget::TOTAL),
+        (Some(true), _) | (None, RequestStatus::Unanswered) => Some(budget::MAX_TOTAL_BYTES),
         (None, RequestStatus::Unclear) => Some(MAX_TOTAL_SIZE_IF_UNCLEAR),
     }
 }
@@ -514,6 +519,6 @@ fn drops_abandoned_handlers(pid: u32) -> bool {
     ProcDir::for_pid(pid)
         .open_executable()
         .ok()
-        .and_then(|file| Module::of(&file))
+        .and_then(|file| Module::load(&file))
         .is_some_and(Module::has_hyper)
 }

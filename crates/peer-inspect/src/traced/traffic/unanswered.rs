@@ -14,10 +14,10 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
 use peer_base::util::{io_thread, setting, threads};
 
-use super::connections::{Connections, ReceivedReplies, Tracked};
+use super::connections::{Connections, ReceivedReplies, TrackedConnection};
 use super::exchange::RequestStatus;
-use super::snapshots::{FIRST_SNAPSHOT_DELAY, Past, RequestSnapshots};
-use crate::traced::progress::Unchanged;
+use super::snapshots::{FIRST_SNAPSHOT_DELAY, PastState, RequestSnapshots};
+use crate::traced::progress::UnchangedThreads;
 
 /// The interval between two readings of the connections. It is also the minimum interval between
 /// two snapshots of the nodes.
@@ -160,7 +160,7 @@ fn tests_for_next_reading() -> Option<Vec<Arc<WatchedTest>>> {
 }
 
 /// Returns whether the reading at `now` has found a request that is young or not answered.
-fn has_new_or_open_request(connections: &[Tracked], now: Instant) -> bool {
+fn has_new_or_open_request(connections: &[TrackedConnection], now: Instant) -> bool {
     connections
         .iter()
         .filter_map(|connection| connection.http2_request)
@@ -173,7 +173,7 @@ fn has_new_or_open_request(connections: &[Tracked], now: Instant) -> bool {
 
 /// Reads the open and recently closed connections of this process. Also returns the time of the
 /// reading.
-pub(crate) fn read_connections() -> (Vec<Tracked>, Instant) {
+pub(crate) fn read_connections() -> (Vec<TrackedConnection>, Instant) {
     let mut connections = CONNECTIONS.lock();
     let now = connections.update();
     (connections.all(), now)
@@ -202,7 +202,7 @@ fn find_test(pids: &[u32]) -> Option<Arc<WatchedTest>> {
 
 /// Returns how long each thread of these nodes has gone without a voluntary context switch. The
 /// result is empty if no request has hung.
-pub(crate) fn unchanged(pids: &[u32]) -> Unchanged {
+pub(crate) fn read_unchanged_threads(pids: &[u32]) -> UnchangedThreads {
     let mut unchanged = find_test(pids)
         .map(|test| test.snapshots.lock().unchanged.clone())
         .unwrap_or_default();
@@ -214,7 +214,11 @@ pub(crate) fn unchanged(pids: &[u32]) -> Unchanged {
 
 /// Returns the state of these nodes during an unanswered request, if that request lasted into
 /// `period`.
-pub(crate) fn past(pids: &[u32], connections: &[Tracked], period: &Range<Instant>) -> Option<Past> {
+pub(crate) fn find_past_state(
+    pids: &[u32],
+    connections: &[TrackedConnection],
+    period: &Range<Instant>,
+) -> Option<PastState> {
     find_test(pids)?.snapshots.lock().past(connections, period)
 }
 
@@ -222,7 +226,7 @@ pub(crate) fn past(pids: &[u32], connections: &[Tracked], period: &Range<Instant
 /// since. The `connections` were read at `now`.
 pub(crate) fn has_copies_for_abandoned_request(
     pids: &[u32],
-    connections: &[Tracked],
+    connections: &[TrackedConnection],
     now: Instant,
 ) -> bool {
     find_test(pids).is_some_and(|test| {

@@ -15,7 +15,7 @@ use std::net::{IpAddr, SocketAddr};
 use peer_base::diag::node_id::NodeId;
 use serde::{Deserialize, Serialize};
 
-use crate::facts::standing::{Port, Standing};
+use crate::facts::standing::{NodeStatus, Port};
 
 /// The maximum number of addresses that are explained for one text.
 const MAX_ADDRESSES: usize = 3;
@@ -24,7 +24,7 @@ const MIN_BARE_PORT: u16 = 10_000;
 
 /// A port or an IP address in a text, and the node that it belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Address {
+pub struct NodeAddress {
     /// The address as the text has it.
     pub text: String,
     pub node: NodeId,
@@ -41,13 +41,13 @@ struct Endpoint {
 }
 
 /// Returns the addresses in `text` that belong to exactly one node.
-pub(super) fn find(text: &str, nodes: &[Standing]) -> Vec<Address> {
+pub(super) fn find(text: &str, nodes: &[NodeStatus]) -> Vec<NodeAddress> {
     let words = text
         .split(|c: char| !c.is_alphanumeric() && !".:[]".contains(c))
         .map(|word| word.trim_matches(['.', ':']))
         .filter(|word| !word.is_empty());
 
-    let mut addresses: Vec<Address> = Vec::new();
+    let mut addresses: Vec<NodeAddress> = Vec::new();
     let mut previous_word = "";
     for word in words {
         if let Some(endpoint) = parse_endpoint(word, previous_word)
@@ -57,7 +57,7 @@ pub(super) fn find(text: &str, nodes: &[Standing]) -> Vec<Address> {
                 .iter()
                 .any(|earlier| earlier.node == node.id && earlier.port == endpoint.port);
             if !is_repeated {
-                addresses.push(Address {
+                addresses.push(NodeAddress {
                     text: word.to_owned(),
                     node: node.id.clone(),
                     port: endpoint.port,
@@ -101,13 +101,13 @@ fn parse_endpoint(word: &str, previous_word: &str) -> Option<Endpoint> {
 }
 
 /// Returns the node that `endpoint` belongs to, if there is exactly one.
-fn find_owner(endpoint: Endpoint, nodes: &[Standing]) -> Option<&Standing> {
+fn find_owner(endpoint: Endpoint, nodes: &[NodeStatus]) -> Option<&NodeStatus> {
     // All nodes on this machine share the loopback and the unspecified addresses.
     let distinctive_ip = endpoint
         .ip
         .filter(|ip| !ip.is_loopback() && !ip.is_unspecified());
 
-    let mut owners: Vec<&Standing> = nodes.iter().collect();
+    let mut owners: Vec<&NodeStatus> = nodes.iter().collect();
     if let Some(ip) = distinctive_ip {
         owners.retain(|node| node.ip == Some(ip));
     }
@@ -125,7 +125,7 @@ fn find_owner(endpoint: Endpoint, nodes: &[Standing]) -> Option<&Standing> {
 }
 
 /// Returns the port of `node` that `endpoint` names.
-fn find_port(node: &Standing, endpoint: Endpoint) -> Option<Port> {
+fn find_port(node: &NodeStatus, endpoint: Endpoint) -> Option<Port> {
     let number = endpoint.port?;
     node.all_ports().find(|port| port.number == number)
 }
@@ -143,10 +143,10 @@ mod tests {
                 number,
                 name: Some("rpc".to_owned()),
             };
-            nodes.push(Standing {
+            nodes.push(NodeStatus {
                 ip: ip.parse().ok(),
                 ports: vec![port],
-                ..Standing::of(NodeId::named(name))
+                ..NodeStatus::new(NodeId::named(name))
             });
         }
 

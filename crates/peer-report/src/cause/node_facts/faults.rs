@@ -8,12 +8,12 @@ use peer_base::util::sort;
 use serde::Serialize;
 
 use crate::facts::line::{Line, LineKind};
-use crate::facts::standing::Standing;
+use crate::facts::standing::NodeStatus;
 use crate::facts::timeline::BandSpan;
 
 /// A fault that the test has injected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Fault {
+pub struct FaultFact {
     /// `None` if `text` names the nodes.
     pub node: Option<NodeId>,
     pub text: String,
@@ -23,26 +23,26 @@ pub struct Fault {
 
 /// Returns the faults that began up to `until`, oldest first.
 pub(super) fn find_all(
-    nodes: &[Standing],
+    nodes: &[NodeStatus],
     output: &[Line],
     bands: &[BandSpan],
     until: Duration,
-) -> Vec<Fault> {
+) -> Vec<FaultFact> {
     let mut faults = Vec::new();
 
     for line in output.iter().filter(|line| line.kind == LineKind::Fault) {
         if let Some(node) = nodes.iter().find(|node| *node.id.name == *line.node) {
-            faults.push(Fault {
+            faults.push(FaultFact {
                 node: Some(node.id.clone()),
-                text: line.note().to_owned(),
+                text: line.note_text().to_owned(),
                 at: line.at,
             });
         }
     }
 
     for node in nodes {
-        for &stopped_at in &node.stops {
-            faults.push(Fault {
+        for &stopped_at in &node.stop_times {
+            faults.push(FaultFact {
                 node: Some(node.id.clone()),
                 text: "stopped".to_owned(),
                 at: stopped_at,
@@ -51,7 +51,7 @@ pub(super) fn find_all(
     }
 
     for band in bands {
-        faults.push(Fault {
+        faults.push(FaultFact {
             node: None,
             text: band.text.clone(),
             at: band.at,

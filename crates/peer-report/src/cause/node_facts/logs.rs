@@ -1,6 +1,6 @@
 //! Chooses the logged warnings and errors that a report lists.
 //!
-//! Nothing here guesses which message matters. A message belongs to one [`Source`], and the report
+//! Nothing here guesses which message matters. A message belongs to one [`LogSource`], and the report
 //! lists the last five messages of each source in the order of their last lines, because a cause
 //! precedes its consequences. Exceptions are listed in addition to those five. Rust's panics are
 //! left to the ranking of causes.
@@ -29,14 +29,14 @@ use peer_base::text::truncate;
 use peer_base::util::sort;
 use serde::{Deserialize, Serialize};
 
-use super::addresses::{self, Address};
-use super::messages::Message;
-use super::sessions::{Sessions, has_mark};
+use super::addresses::{self, NodeAddress};
+use super::messages::LogMessage;
+use super::sessions::{Sessions, contains_mark};
 use crate::facts::line::Line;
-use crate::facts::standing::{Mishap, Standing};
+use crate::facts::standing::{NodeFailure, NodeStatus};
 use crate::foreign::log_groups;
-use crate::foreign::log_lines::Level;
-use crate::foreign::log_shapes::Shape;
+use crate::foreign::log_lines::LogLevel;
+use crate::foreign::log_shapes::MessageShape;
 
 #[cfg(test)]
 mod tests;
@@ -54,7 +54,7 @@ const COMPARED_EXCEPTION_BYTES: usize = 200;
 
 /// Who has logged a message, and when. A report lists the sources in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Source {
+pub enum LogSource {
     /// A peer whose start has failed, or which has gone down unasked.
     FailedPeer,
     /// Another peer, after the set-up.
@@ -68,12 +68,12 @@ pub enum Source {
 /// A distinct warning or error.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogFact {
-    pub source: Source,
-    pub level: Level,
+    pub source: LogSource,
+    pub level: LogLevel,
     /// The message of the last line.
     pub text: String,
     /// The shapes of its last lines, which differ if it has variants.
-    pub shapes: BTreeSet<Shape>,
+    pub shapes: BTreeSet<MessageShape>,
     /// Whether passing tests have logged all of these shapes.
     pub is_known: bool,
     /// The nodes that logged it, in the order in which they first did.
@@ -81,9 +81,9 @@ pub struct LogFact {
     /// The number of its lines, on all nodes together.
     pub count: usize,
     /// The time of the last line.
-    pub last: Duration,
+    pub last_at: Duration,
     /// The addresses of nodes that `text` contains.
-    pub addresses: Vec<Address>,
+    pub addresses: Vec<NodeAddress>,
 }
 
 /// The warnings and errors that a report lists.
@@ -113,21 +113,26 @@ impl LogFacts {
 
         let texts = output.iter().map(|line| &*line.text);
         let classes = log_groups::classify_with_min_variants(texts, MIN_VARIANTS_TO_MERGE);
-        let messages = Message::all(output, &classes, is_ordinary);
-        let exceptions = Message::from_exceptions(exceptions, is_evidence);
+        let messages = LogMessage::find_all(output, &classes, is_ordinary);
+        let exceptions = LogMessage::from_exceptions(exceptions, is_evidence);
 
         let mut facts = Self::default();
         facts.add_newest(&nodes, messages, MAX_LISTED_MESSAGES);
         facts.add_newest(&nodes, exceptions, MAX_LISTED_EXCEPTIONS);
         // The sort is stable. So an exception follows the message that introduces it, even if both
         // were read at the same time.
-        sort::by_key(&mut facts.shown, |fact| (fact.source, fact.last));
+        sort::by_key(&mut facts.shown, |fact| (fact.source, fact.last_at));
         facts
     }
 
     /// Adds the newest `messages` of each source, up to `limit` for each.
-    fn add_newest(&mut self, nodes: &LoggingNodes<'_>, messages: Vec<Message<'_>>, limit: usize) {
-        let mut by_source = BTreeMap::<Source, Vec<Message<'_>>>::new();
+    fn add_newest(
+        &mut self,
+        nodes: &LoggingNodes<'_>,
+        messages: Vec<LogMessage<'_>>,
+        limit: usize,
+    ) {
+        let mut by_source = BTreeMap::<LogSource, Vec<LogMessage<'_>>>::new();
         for message in messages {
             for part in nodes.split_by_program(message) {
                 let source = nodes.source(&part);
@@ -144,7 +149,7 @@ impl LogFacts {
     }
 
     /// Marks the messages that passing tests have logged, too, and moves them behind the others.
-    pub fn mark_known(&mut self, is_known: impl Fn(Shape) -> bool) {
+    pub fn mark_known(&mut self, is_known: impl Fn(MessageShape) -> bool) {
         for fact in &mut self.shown {
             fact.is_known = fact.shapes.iter().copied().all(&is_known);
         }
@@ -154,7 +159,7 @@ impl LogFacts {
     /// Returns only the messages of the peers that have failed.
     pub(super) fn about_failed_peers(&self) -> Self {
         let mut shown = self.shown.clone();
-        shown.retain(|fact| fact.source == Source::FailedPeer);
+        shown.retain(|fact| fact.source == LogSource::FailedPeer);
 
         // A list that is shown at all says how much it omits.
         let omitted = self.shown.len() - shown.len() + self.left_out;
@@ -172,7 +177,7 @@ fn exception_key(line: &Line) -> (&str, &str) {
 
 /// A message that competes for a place in the list.
 struct RankedMessage<'a> {
-    message: Message<'a>,
+    message: LogMessage<'a>,
     /// Messages with a lower rank are chosen first.
     rank: usize,
     /// How many of the competing messages have a later last line.
@@ -181,14 +186,14 @@ struct RankedMessage<'a> {
 
 /// The nodes whose output is read.
 struct LoggingNodes<'a> {
-    nodes: &'a [Standing],
+    nodes: &'a [NodeStatus],
     by_name: HashMap<&'a str, LoggingNode<'a>>,
     /// When the last of the test's own peers was first ready.
     set_up_end: Duration,
 }
 
 struct LoggingNode<'a> {
-    node: &'a Standing,
+    node: &'a NodeStatus,
     /// The texts by which a line shows that it is about this test.
     marks: Vec<String>,
 }
@@ -210,7 +215,7 @@ impl<'a> LoggingNodes<'a> {
         }
     }
 
-    fn node(&self, line: &Line) -> &'a Standing {
+    fn node(&self, line: &Line) -> &'a NodeStatus {
         self.by_name[&*line.node].node
     }
 
@@ -220,13 +225,13 @@ impl<'a> LoggingNodes<'a> {
             return false;
         };
         // The last lines of a peer may be read only after its exit has failed the test.
-        let has_ended = node.mishap.is_some() && node.absence.is_some();
+        let has_ended = node.failure.is_some() && node.absence.is_some();
         line.at <= until || has_ended
     }
 
     fn is_about_test(&self, line: &Line) -> bool {
         let LoggingNode { node, marks } = &self.by_name[&*line.node];
-        !node.is_shared || marks.iter().any(|mark| has_mark(&line.text, mark))
+        !node.is_shared || marks.iter().any(|mark| contains_mark(&line.text, mark))
     }
 
     fn is_in_set_up(&self, line: &Line) -> bool {
@@ -234,30 +239,30 @@ impl<'a> LoggingNodes<'a> {
     }
 
     /// Splits a message into one for each program. The lines of failed peers, and those that may be
-    /// about other tests, also get messages of their own, because they have another [`Source`].
-    fn split_by_program<'b>(&self, message: Message<'b>) -> Vec<Message<'b>> {
+    /// about other tests, also get messages of their own, because they have another [`LogSource`].
+    fn split_by_program<'b>(&self, message: LogMessage<'b>) -> Vec<LogMessage<'b>> {
         let mut parts = BTreeMap::<_, Vec<&Line>>::new();
         for line in message.lines {
             let node = self.node(line);
-            let key = (&node.role, node.mishap, self.is_about_test(line));
+            let key = (&node.program_key, node.failure, self.is_about_test(line));
             parts.entry(key).or_default().push(line);
         }
 
         let level = message.level;
         let parts = parts.into_values();
-        parts.map(|lines| Message { level, lines }).collect()
+        parts.map(|lines| LogMessage { level, lines }).collect()
     }
 
     /// Returns the source of a message from [`Self::split_by_program`].
-    fn source(&self, message: &Message<'_>) -> Source {
+    fn source(&self, message: &LogMessage<'_>) -> LogSource {
         let first = message.lines[0];
         let node = self.node(first);
-        match node.mishap {
-            Some(Mishap::FailedStart) => Source::FailedPeer,
-            Some(Mishap::Exit) if message.last() >= node.ready_at => Source::FailedPeer,
-            _ if !self.is_about_test(first) => Source::AnyTest,
-            _ if self.is_in_set_up(first) => Source::SetUp,
-            _ => Source::Test,
+        match node.failure {
+            Some(NodeFailure::FailedStart) => LogSource::FailedPeer,
+            Some(NodeFailure::Exit) if message.last_at() >= node.ready_at => LogSource::FailedPeer,
+            _ if !self.is_about_test(first) => LogSource::AnyTest,
+            _ if self.is_in_set_up(first) => LogSource::SetUp,
+            _ => LogSource::Test,
         }
     }
 
@@ -265,27 +270,27 @@ impl<'a> LoggingNodes<'a> {
     /// in the order of their last lines.
     fn choose_newest<'b>(
         &self,
-        mut messages: Vec<Message<'b>>,
-        source: Source,
+        mut messages: Vec<LogMessage<'b>>,
+        source: LogSource,
         limit: usize,
-    ) -> Vec<Message<'b>> {
-        sort::by_key(&mut messages, Message::last);
+    ) -> Vec<LogMessage<'b>> {
+        sort::by_key(&mut messages, LogMessage::last_at);
 
         let mut counts_by_program = HashMap::new();
         let mut ranking = Vec::new();
         for (age, message) in messages.into_iter().rev().enumerate() {
             let rank = match source {
                 // The warnings with which a peer shuts down must not displace its errors.
-                Source::FailedPeer if message.level == Level::Error => 0,
-                Source::FailedPeer => 1,
+                LogSource::FailedPeer if message.level == LogLevel::Error => 0,
+                LogSource::FailedPeer => 1,
                 // The programs take turns, so that a noisy start does not displace all others.
-                Source::SetUp => {
-                    let program = &self.node(message.lines[0]).role;
+                LogSource::SetUp => {
+                    let program = &self.node(message.lines[0]).program_key;
                     let count = counts_by_program.entry(program).or_insert(0);
                     *count += 1;
                     *count
                 }
-                Source::Test | Source::AnyTest => 0,
+                LogSource::Test | LogSource::AnyTest => 0,
             };
             ranking.push(RankedMessage { message, rank, age });
         }
@@ -296,7 +301,7 @@ impl<'a> LoggingNodes<'a> {
         ranking.into_iter().map(|ranked| ranked.message).collect()
     }
 
-    fn describe(&self, message: &Message<'_>, source: Source) -> LogFact {
+    fn describe(&self, message: &LogMessage<'_>, source: LogSource) -> LogFact {
         let mut nodes = Vec::new();
         for line in &message.lines {
             let id = &self.node(line).id;
@@ -315,7 +320,7 @@ impl<'a> LoggingNodes<'a> {
             is_known: false,
             nodes,
             count: message.lines.len(),
-            last: message.last(),
+            last_at: message.last_at(),
         }
     }
 }

@@ -7,27 +7,27 @@ use peer_base::util::sort;
 
 use crate::facts::line::{Line, LineKind};
 use crate::foreign::log_excerpts;
-use crate::foreign::log_groups::Sorted;
-use crate::foreign::log_lines::{Level, Logged};
-use crate::foreign::log_shapes::Shape;
-use crate::foreign::printed_panic::printed_location;
+use crate::foreign::log_groups::LineClass;
+use crate::foreign::log_lines::{LogLevel, ParsedLine};
+use crate::foreign::log_shapes::MessageShape;
+use crate::foreign::printed_panic::parse_panic_location;
 
 /// The shapes of a message are computed from at most this many of its last lines.
 const MAX_LINES_WITH_SHAPES: usize = 100;
 
 /// Lines that report the same error or warning, apart from times, ports and ids.
-pub struct Message<'a> {
-    pub level: Level,
+pub struct LogMessage<'a> {
+    pub level: LogLevel,
     /// The lines, oldest first. There is at least one.
     pub lines: Vec<&'a Line>,
 }
 
-impl<'a> Message<'a> {
+impl<'a> LogMessage<'a> {
     /// Finds the messages in the lines for which `is_included` holds, in the order of their first
     /// lines. `classes` has the level and the group of each line of `output`.
-    pub fn all(
+    pub fn find_all(
         output: &'a [Line],
-        classes: &[Sorted],
+        classes: &[LineClass],
         is_included: impl Fn(&Line) -> bool,
     ) -> Vec<Self> {
         let mut messages = Vec::<Self>::new();
@@ -44,13 +44,13 @@ impl<'a> Message<'a> {
                 panicking_nodes.remove(&line.node)
             };
             if class.is_heading {
-                if printed_location(&line.text).is_some() {
+                if parse_panic_location(&line.text).is_some() {
                     panicking_nodes.insert(&line.node);
                 }
                 continue;
             }
 
-            let is_message = class.level > Level::Info && line.kind == LineKind::Output;
+            let is_message = class.level > LogLevel::Info && line.kind == LineKind::Output;
             if is_message && !is_panic_message && is_included(line) {
                 let index = *index_by_group.entry(class.group).or_insert(messages.len());
                 Self::add_line(&mut messages, index, class.level, line);
@@ -68,16 +68,16 @@ impl<'a> Message<'a> {
         let mut messages = Vec::new();
         let mut index_by_shape = HashMap::new();
         for line in lines.iter().filter(|line| is_included(line)) {
-            let shape = Shape::of_exception(&line.text);
+            let shape = MessageShape::from_exception(&line.text);
             let index = *index_by_shape.entry(shape).or_insert(messages.len());
-            Self::add_line(&mut messages, index, Level::Error, line);
+            Self::add_line(&mut messages, index, LogLevel::Error, line);
         }
         Self::sorted_by_time(messages)
     }
 
     /// Adds `line` to the message at `index`. If `index` is just after the last message, the line
     /// begins a new message.
-    fn add_line(messages: &mut Vec<Self>, index: usize, level: Level, line: &'a Line) {
+    fn add_line(messages: &mut Vec<Self>, index: usize, level: LogLevel, line: &'a Line) {
         match messages.get_mut(index) {
             Some(message) => message.lines.push(line),
             None => messages.push(Self {
@@ -95,17 +95,17 @@ impl<'a> Message<'a> {
                 sort::by_key(&mut message.lines, |line| line.at);
             }
         }
-        sort::by_key(&mut messages, Self::first);
+        sort::by_key(&mut messages, Self::first_at);
         messages
     }
 
     /// The time of the first line.
-    pub fn first(&self) -> Duration {
+    pub fn first_at(&self) -> Duration {
         self.lines[0].at
     }
 
     /// The time of the last line.
-    pub fn last(&self) -> Duration {
+    pub fn last_at(&self) -> Duration {
         self.last_line().at
     }
 
@@ -115,7 +115,7 @@ impl<'a> Message<'a> {
 
     /// The message of the first line.
     pub fn text(&self) -> String {
-        log_excerpts::shorten(Logged::of(&self.lines[0].text).message)
+        log_excerpts::shorten(ParsedLine::parse(&self.lines[0].text).message)
     }
 
     /// The message of the last line, with its fields if it is structured.
@@ -124,12 +124,12 @@ impl<'a> Message<'a> {
     }
 
     /// The shapes of the last lines.
-    pub(super) fn last_shapes(&self) -> BTreeSet<Shape> {
+    pub(super) fn last_shapes(&self) -> BTreeSet<MessageShape> {
         self.lines
             .iter()
             .rev()
             .take(MAX_LINES_WITH_SHAPES)
-            .map(|line| Shape::new(self.level, &Logged::of(&line.text).message))
+            .map(|line| MessageShape::new(self.level, &ParsedLine::parse(&line.text).message))
             .collect()
     }
 }

@@ -32,7 +32,7 @@ const BYTES_PER_MIB: u64 = 1 << 20;
 /// The resource limits that a node is close to, and the number of connections that it has not
 /// accepted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Pressure {
+pub struct ResourcePressure {
     /// The open descriptors, if they are near their limit.
     pub descriptors: Option<Usage>,
     /// The memory limit that the node is closest to, and its usage in MiB.
@@ -44,7 +44,7 @@ pub struct Pressure {
     is_at_limit: bool,
 }
 
-impl Pressure {
+impl ResourcePressure {
     /// Extracts the notable readings from `limits`. Returns `None` if there are none.
     pub(super) fn from_limits(limits: &Limits) -> Option<Self> {
         let descriptors = limits.descriptors.filter(|usage| is_near_limit(*usage));

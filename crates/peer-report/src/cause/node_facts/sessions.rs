@@ -25,9 +25,9 @@ use peer_base::text::{sanitize, truncate};
 use peer_base::util::sort;
 
 use crate::facts::process::Process;
-use crate::facts::standing::Standing;
+use crate::facts::standing::NodeStatus;
 use crate::foreign::client_errors::mentions;
-use crate::foreign::titles::{self, Work};
+use crate::foreign::titles::{self, SessionActivity};
 
 /// The maximum length of a title in a report.
 const MAX_TITLE_BYTES: usize = 80;
@@ -35,7 +35,7 @@ const MAX_TITLE_BYTES: usize = 80;
 /// The processes of the nodes, and what shows which of them work for the test.
 #[derive(Clone, Copy)]
 pub(in crate::cause) struct Sessions<'a> {
-    pub(in crate::cause) nodes: &'a [Standing],
+    pub(in crate::cause) nodes: &'a [NodeStatus],
     /// The texts that the test has claimed.
     pub(in crate::cause) claims: &'a [String],
     /// The local and the remote address of each TCP connection of the test's own process.
@@ -69,7 +69,10 @@ impl<'a> Sessions<'a> {
 
     /// Returns the most notable session of each database. Ignores the sessions whose work is less
     /// notable than `least_notable`.
-    pub(in crate::cause) fn find_notable(self, least_notable: Work) -> Vec<ServingChild> {
+    pub(in crate::cause) fn find_notable(
+        self,
+        least_notable: SessionActivity,
+    ) -> Vec<ServingChild> {
         let mut sessions = Vec::new();
         for node in self.nodes {
             let most_notable = self
@@ -84,9 +87,13 @@ impl<'a> Sessions<'a> {
     }
 
     /// Returns what `process` is doing, if it is a database session that a report should mention.
-    fn notable_work(self, process: &Process, least_notable: Work) -> Option<Work> {
-        let work = Work::of(titles::state(&process.title)?);
-        if work == Work::WaitsForLock {
+    fn notable_work(
+        self,
+        process: &Process,
+        least_notable: SessionActivity,
+    ) -> Option<SessionActivity> {
+        let work = SessionActivity::from_state(titles::session_state(&process.title)?);
+        if work == SessionActivity::WaitsForLock {
             return Some(work);
         }
 
@@ -102,7 +109,7 @@ impl<'a> Sessions<'a> {
 
     /// Returns the texts by which a line of a shared node shows that it is about the test: a claim,
     /// the id of a process that serves no other client, or the address of a client.
-    pub(super) fn marks(self, node: &'a Standing) -> Vec<String> {
+    pub(super) fn marks(self, node: &'a NodeStatus) -> Vec<String> {
         let mut marks = self.claims.to_vec();
 
         for process in self.children_working_for_test(node) {
@@ -124,28 +131,35 @@ impl<'a> Sessions<'a> {
 
     /// Describes `child`, a process of `node`, together with the node's other sessions that work
     /// for the test and are not idle.
-    fn describe_child(self, node: &'a Standing, child: &Process) -> ServingChild {
+    fn describe_child(self, node: &'a NodeStatus, child: &Process) -> ServingChild {
         let title = display_title(child);
 
         let mut other_titles: Vec<String> = self
             .children_working_for_test(node)
             .filter(|process| is_session(process))
             .map(display_title)
-            .filter(|other| *other != title && Work::of(other) != Work::Idle)
+            .filter(|other| {
+                *other != title && SessionActivity::from_state(other) != SessionActivity::Idle
+            })
             .collect();
-        sort::by_key(&mut other_titles, |other| (Work::of(other), other.clone()));
+        sort::by_key(&mut other_titles, |other| {
+            (SessionActivity::from_state(other), other.clone())
+        });
         other_titles.dedup();
 
-        let work = titles::state(&child.title).map(Work::of);
+        let work = titles::session_state(&child.title).map(SessionActivity::from_state);
         ServingChild {
             node: node.id.clone(),
             title,
-            is_busy: matches!(work, Some(Work::WaitsForLock | Work::Other)),
+            is_busy: matches!(
+                work,
+                Some(SessionActivity::WaitsForLock | SessionActivity::Working)
+            ),
             others: other_titles,
         }
     }
 
-    fn children_working_for_test(self, node: &'a Standing) -> impl Iterator<Item = &'a Process> {
+    fn children_working_for_test(self, node: &'a NodeStatus) -> impl Iterator<Item = &'a Process> {
         let children = node.processes.iter().skip(1);
         children.filter(move |child| !node.is_shared || self.is_used_by_test(child))
     }
@@ -155,7 +169,7 @@ impl<'a> Sessions<'a> {
         let is_claimed = self
             .claims
             .iter()
-            .any(|claim| has_mark(&process.title, claim));
+            .any(|claim| contains_mark(&process.title, claim));
         is_claimed
             || process
                 .connections
@@ -185,11 +199,11 @@ fn has_other_end(connections: &[[SocketAddr; 2]], connection: [SocketAddr; 2]) -
 
 /// Whether a process has a TCP connection, or the title of a database session.
 fn is_session(process: &Process) -> bool {
-    !process.connections.is_empty() || titles::state(&process.title).is_some()
+    !process.connections.is_empty() || titles::session_state(&process.title).is_some()
 }
 
 /// Whether `text` contains `mark`, and not only a longer name that begins with it.
-pub fn has_mark(text: &str, mark: &str) -> bool {
+pub fn contains_mark(text: &str, mark: &str) -> bool {
     if mark.ends_with(char::is_alphanumeric) {
         mentions(text, mark)
     } else {
@@ -200,7 +214,7 @@ pub fn has_mark(text: &str, mark: &str) -> bool {
 /// Returns the title of a process as a report shows it. For a database session, that is only its
 /// state.
 fn display_title(process: &Process) -> String {
-    let title = titles::state(&process.title).unwrap_or(&process.title);
+    let title = titles::session_state(&process.title).unwrap_or(&process.title);
     let title = sanitize::without_cookies(title);
     truncate::prefix(&title, MAX_TITLE_BYTES).replace(char::is_control, " ")
 }
@@ -233,12 +247,12 @@ mod tests {
     }
 
     /// Returns an API and its database. The API is connected to the first of four backends.
-    fn nodes(is_shared: bool) -> [Standing; 2] {
-        let api = Standing {
+    fn nodes(is_shared: bool) -> [NodeStatus; 2] {
+        let api = NodeStatus {
             processes: vec![main_process(vec![connection(1, 5432)])],
-            ..Standing::of(NodeId::named("api"))
+            ..NodeStatus::new(NodeId::named("api"))
         };
-        let database = Standing {
+        let database = NodeStatus {
             processes: vec![
                 main_process(Vec::new()),
                 backend(1, "mine2", "UPDATE waiting"),
@@ -247,7 +261,7 @@ mod tests {
                 backend(4, "other", "COPY"),
             ],
             is_shared,
-            ..Standing::of(NodeId::named("db"))
+            ..NodeStatus::new(NodeId::named("db"))
         };
         [api, database]
     }
@@ -271,7 +285,10 @@ mod tests {
             };
             assert_eq!(child.title, "UPDATE waiting");
             assert_eq!(child.others, others);
-            assert_eq!(sessions.find_notable(Work::KeepsTransaction), [child]);
+            assert_eq!(
+                sessions.find_notable(SessionActivity::KeepsTransaction),
+                [child]
+            );
         }
     }
 
@@ -282,7 +299,7 @@ mod tests {
             claims: &["mine".to_owned()],
             connections: &[],
         };
-        assert_eq!(sessions.find_notable(Work::KeepsTransaction), []);
+        assert_eq!(sessions.find_notable(SessionActivity::KeepsTransaction), []);
     }
 
     #[test]

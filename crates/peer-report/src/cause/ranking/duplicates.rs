@@ -3,12 +3,12 @@
 use peer_base::diag::hang::WaitParty;
 use peer_base::diag::node_id::NodeId;
 
-use crate::cause::first_cause::{Counted, Finding};
+use crate::cause::first_cause::{Finding, MergedFinding};
 
 /// Merges equivalent findings. The first one is kept, and the nodes of its duplicates are added to
 /// it.
-pub(super) fn merge_equivalent(findings: Vec<Finding>) -> Vec<Counted> {
-    let mut merged: Vec<Counted> = Vec::new();
+pub(super) fn merge_equivalent(findings: Vec<Finding>) -> Vec<MergedFinding> {
+    let mut merged: Vec<MergedFinding> = Vec::new();
     for finding in findings {
         let equivalent = merged
             .iter_mut()
@@ -19,12 +19,12 @@ pub(super) fn merge_equivalent(findings: Vec<Finding>) -> Vec<Counted> {
                 if let Some(node) = finding.node()
                     && !names_node(earlier, node)
                 {
-                    earlier.others.push(node.clone());
+                    earlier.other_nodes.push(node.clone());
                 }
             }
-            None => merged.push(Counted {
+            None => merged.push(MergedFinding {
                 finding,
-                others: Vec::new(),
+                other_nodes: Vec::new(),
             }),
         }
     }
@@ -32,23 +32,23 @@ pub(super) fn merge_equivalent(findings: Vec<Finding>) -> Vec<Counted> {
 }
 
 /// Whether the text of a merged finding already names `node`.
-fn names_node(merged: &Counted, node: &NodeId) -> bool {
+fn names_node(merged: &MergedFinding, node: &NodeId) -> bool {
     let is_in_cycle = match &merged.finding {
         Finding::Cycle(cycle) => cycle.members.iter().any(|member| member.node == *node),
         _ => false,
     };
-    is_in_cycle || merged.finding.node() == Some(node) || merged.others.contains(node)
+    is_in_cycle || merged.finding.node() == Some(node) || merged.other_nodes.contains(node)
 }
 
 /// Whether two findings describe the same thing, possibly on different nodes.
 pub(super) fn are_equivalent(a: &Finding, b: &Finding) -> bool {
     match (a, b) {
-        (Finding::Exit(a), Finding::Exit(b)) => a.what == b.what,
+        (Finding::Exit(a), Finding::Exit(b)) => a.description == b.description,
         (Finding::Panic(a), Finding::Panic(b)) => a.location == b.location,
         (Finding::LostError(a), Finding::LostError(b)) => a.text == b.text,
         (Finding::Stopped(_), Finding::Stopped(_)) => true,
         (Finding::Call(a), Finding::Call(b)) => a.function == b.function && a.place == b.place,
-        (Finding::Absent(.., a), Finding::Absent(.., b)) => {
+        (Finding::AbsentFromBarrier(.., a), Finding::AbsentFromBarrier(.., b)) => {
             a.as_ref().map(|call| &call.place) == b.as_ref().map(|call| &call.place)
         }
         (Finding::Cycle(_), Finding::Cycle(_))

@@ -55,9 +55,13 @@ pub(super) fn find(evidence: &Evidence) -> Vec<Finding> {
         .collect();
 
     if let Some(&call) = calls.first() {
-        let position = if call.is_named { 0 } else { paths.len() };
+        let position = if call.is_named_by_failure {
+            0
+        } else {
+            paths.len()
+        };
         paths.insert(position, Finding::Call(call.clone()));
-    } else if let Some(place) = &evidence.place {
+    } else if let Some(place) = &evidence.test_place {
         // The test may not be waiting for any of the requests, because each could be a
         // subscription. So the test's own source location comes first, unless the first request was
         // observed at the client's end of the connection, and not merely inferred from the server's
@@ -66,7 +70,7 @@ pub(super) fn find(evidence: &Evidence) -> Vec<Finding> {
             Some(Finding::Request(request)) if request.waited.is_some() => 1,
             _ => 0,
         };
-        paths.insert(position, Finding::Test(place.clone()));
+        paths.insert(position, Finding::TestPlace(place.clone()));
     }
     paths
 }
@@ -80,7 +84,7 @@ fn find_absent_nodes(barrier: &MissedBarrier, calls: &[Call]) -> Vec<Finding> {
             .iter()
             .filter(|call| call.node == *node)
             .min_by_key(|call| !call.is_awaited);
-        findings.push(Finding::Absent(
+        findings.push(Finding::AbsentFromBarrier(
             node.clone(),
             barrier.name.clone(),
             call.cloned(),
@@ -101,8 +105,8 @@ fn calls_by_relevance(evidence: &Evidence) -> Vec<&Call> {
         .filter(|call| call.is_awaited || symptom.is_barrier)
         .collect();
     sort::by_key(&mut calls, |call| {
-        let is_on_named_node = symptom.nodes.contains(&call.node);
-        Reverse((is_on_named_node, call.is_named, call.is_awaited))
+        let is_on_named_node = symptom.named_nodes.contains(&call.node);
+        Reverse((is_on_named_node, call.is_named_by_failure, call.is_awaited))
     });
     calls
 }
@@ -111,11 +115,11 @@ fn calls_by_relevance(evidence: &Evidence) -> Vec<&Call> {
 pub(super) fn classify_test_wait(symptom: &Symptom, paths: &[Finding]) -> TestWait {
     let lacks_answer = |path: &Finding| match path {
         Finding::Request(request) => !symptom.is_polling && request.ended.is_none(),
-        Finding::Test(_) => false,
+        Finding::TestPlace(_) => false,
         _ => true,
     };
 
-    if symptom.has_waited && paths.iter().any(lacks_answer) {
+    if symptom.has_timed_out && paths.iter().any(lacks_answer) {
         TestWait::ForAnswer
     } else {
         TestWait::NoneKnown
@@ -155,8 +159,8 @@ fn is_call_on_other_node(symptom: &Symptom, path: &Finding) -> bool {
     let Finding::Call(call) = path else {
         return false;
     };
-    let names_awaited_nodes = !symptom.nodes.is_empty() && !symptom.is_barrier;
-    names_awaited_nodes && !symptom.nodes.contains(&call.node)
+    let names_awaited_nodes = !symptom.named_nodes.is_empty() && !symptom.is_barrier;
+    names_awaited_nodes && !symptom.named_nodes.contains(&call.node)
 }
 
 fn leads_to_proof(path: &Finding, proofs: &[Finding]) -> bool {

@@ -71,7 +71,7 @@ use peer_base::diag::node_id::NodeId;
 use peer_base::util::sort;
 
 use super::paths::TestWait;
-use crate::cause::evidence::{Evidence, Exit, LostError, Panic, Relation, Role};
+use crate::cause::evidence::{Evidence, Exit, LostError, Panic, PanicRole, PeerRelation};
 use crate::cause::first_cause::Finding;
 
 /// If a process exits within this time of a panic, the panic is taken to be the cause of the exit.
@@ -98,7 +98,7 @@ pub(super) fn find(evidence: &Evidence, test_wait: TestWait) -> Defects {
     // A linked peer that exited without crashing may have finished its work. Blame it only if
     // nothing else explains the failure.
     let symptom = &evidence.symptom;
-    let may_be_returned_error = symptom.is_returned && !symptom.is_lost_connection;
+    let may_be_returned_error = symptom.has_returned_error && !symptom.is_lost_connection;
     let has_other_explanation =
         !proofs.is_empty() || test_wait == TestWait::ForAnswer || may_be_returned_error;
     if !has_other_explanation && let Some(exit) = linked_exits(evidence).find(|exit| !exit.is_crash)
@@ -120,7 +120,7 @@ fn list_defects(evidence: &Evidence) -> Vec<Finding> {
 
     // A suspended node counts only if the test timed out. A test may suspend a node on purpose, to
     // see how the other nodes react.
-    if evidence.symptom.has_waited {
+    if evidence.symptom.has_timed_out {
         defects.extend(evidence.hang.stopped.iter().cloned().map(Finding::Stopped));
     }
 
@@ -156,7 +156,7 @@ fn list_defects(evidence: &Evidence) -> Vec<Finding> {
 fn can_explain_failure(evidence: &Evidence, defect: &Finding, test_wait: TestWait) -> bool {
     let is_on_named_node = defect
         .node()
-        .is_some_and(|node| evidence.symptom.nodes.contains(node));
+        .is_some_and(|node| evidence.symptom.named_nodes.contains(node));
     if is_on_named_node {
         return true;
     }
@@ -174,7 +174,7 @@ fn linked_exits(evidence: &Evidence) -> impl Iterator<Item = &Exit> {
     evidence
         .exits
         .iter()
-        .filter(|exit| exit.relation == Relation::Linked)
+        .filter(|exit| exit.relation == PeerRelation::Linked)
 }
 
 /// Returns the finding for an exit: the first of the panics that led to the exit, or else the exit
@@ -197,7 +197,7 @@ fn explain_exit(evidence: &Evidence, exit: &Exit) -> Finding {
     let first_panic = node_panics[..=fatal_index]
         .iter()
         .copied()
-        .rfind(|panic| !matches!(panic.role, Role::Consequence | Role::InCleanup))
+        .rfind(|panic| !matches!(panic.role, PanicRole::Consequence | PanicRole::InCleanup))
         .unwrap_or(node_panics[fatal_index]);
     Finding::Panic(Panic {
         status: Some(exit.status.clone()),
@@ -207,8 +207,9 @@ fn explain_exit(evidence: &Evidence, exit: &Exit) -> Finding {
 
 /// Whether `panic` seems to have caused `exit`, which is an exit of the same node.
 fn is_fatal(panic: &Panic, exit: &Exit) -> bool {
-    let is_close_in_time = panic.before.abs_diff(exit.before) <= MAX_TIME_FROM_PANIC_TO_EXIT;
-    let aborts_process = panic.role == Role::InCleanup;
+    let is_close_in_time =
+        panic.time_before_failure.abs_diff(exit.time_before_failure) <= MAX_TIME_FROM_PANIC_TO_EXIT;
+    let aborts_process = panic.role == PanicRole::InCleanup;
     let is_named_by_exit = exit.location.as_ref().is_some_and(|exit_location| {
         let mut panic_locations = panic.raised_at.iter().chain([&panic.location]);
         panic_locations.any(|location| exit_location.is_same_line(location))
@@ -223,7 +224,7 @@ fn find_missed_unlinked_exit(evidence: &Evidence) -> Option<&Exit> {
     let exit = evidence
         .exits
         .iter()
-        .filter(|exit| matches!(exit.relation, Relation::Only | Relation::Unlinked))
+        .filter(|exit| matches!(exit.relation, PeerRelation::Only | PeerRelation::Unlinked))
         .min_by_key(|exit| !exit.is_crash)?;
 
     // A request that is stuck in a running node explains a time-out better, unless the test was
@@ -233,12 +234,12 @@ fn find_missed_unlinked_exit(evidence: &Evidence) -> Option<&Exit> {
             .requests
             .iter()
             .any(|request| request.node != exit.node && !request.chain.parties.is_empty());
-    let explains_time_out = symptom.has_waited && !is_stuck_in_other_node;
+    let explains_time_out = symptom.has_timed_out && !is_stuck_in_other_node;
 
-    let is_missed = exit.relation == Relation::Only
+    let is_missed = exit.relation == PeerRelation::Only
         || explains_time_out
         || symptom.is_lost_connection
-        || symptom.nodes.contains(&exit.node);
+        || symptom.named_nodes.contains(&exit.node);
     is_missed.then_some(exit)
 }
 
@@ -280,7 +281,7 @@ fn is_deadlock(evidence: &Evidence, cycle: &WaitCycle) -> bool {
 
     match cycle.way_out {
         None => true,
-        Some(CycleEscape::Timer) => evidence.symptom.has_waited,
+        Some(CycleEscape::Timer) => evidence.symptom.has_timed_out,
         Some(CycleEscape::Other) => false,
     }
 }
@@ -292,7 +293,7 @@ fn rotate_to_asked_node(evidence: &Evidence, cycle: &WaitCycle) -> WaitCycle {
         .requests
         .iter()
         .find(|request| request.chain.end == ChainEnd::Cycle);
-    let named_node = evidence.symptom.nodes.first();
+    let named_node = evidence.symptom.named_nodes.first();
     let asked_node = named_node.or(request_into_cycle.map(|request| &request.node));
 
     // Several members in a row may be on that node. Start at the one where the cycle enters it.
@@ -378,7 +379,7 @@ fn can_stall_explain_failure(evidence: &Evidence, stall: &WaitChain, test_wait: 
         // The test was waiting for other nodes.
         return false;
     }
-    if evidence.symptom.has_waited {
+    if evidence.symptom.has_timed_out {
         return true;
     }
 
@@ -388,7 +389,7 @@ fn can_stall_explain_failure(evidence: &Evidence, stall: &WaitChain, test_wait: 
         .parties
         .first()
         .is_some_and(|party| party.is_thread && party.state == PartyActivity::Spins);
-    let names_other_nodes = !evidence.symptom.nodes.is_empty();
+    let names_other_nodes = !evidence.symptom.named_nodes.is_empty();
     !may_be_long_work && !names_other_nodes
 }
 
@@ -414,11 +415,13 @@ fn find_survived_panics(panics: &[Panic], defects: &[Finding]) -> Vec<Finding> {
 /// that earlier panic is not among `all_panics`.
 fn is_own_defect(panic: &Panic, all_panics: &[Panic]) -> bool {
     match panic.role {
-        Role::Original => true,
-        Role::Consequence | Role::InCleanup => !all_panics.iter().any(|other| {
-            other.role == Role::Original && other.node == panic.node && other.before >= panic.before
+        PanicRole::Original => true,
+        PanicRole::Consequence | PanicRole::InCleanup => !all_panics.iter().any(|other| {
+            other.role == PanicRole::Original
+                && other.node == panic.node
+                && other.time_before_failure >= panic.time_before_failure
         }),
-        Role::Past => false,
+        PanicRole::Past => false,
     }
 }
 
@@ -426,28 +429,28 @@ fn is_own_defect(panic: &Panic, all_panics: &[Panic]) -> bool {
 fn can_survived_panic_explain_failure(evidence: &Evidence, panic: &Panic) -> bool {
     let symptom = &evidence.symptom;
     let is_wrong_result =
-        !symptom.has_waited && !symptom.is_lost_connection && !symptom.is_explained;
+        !symptom.has_timed_out && !symptom.is_lost_connection && !symptom.states_own_cause;
 
     // A recent panic of the same node counts, too, because it may be a consequence of this one.
     let is_recent = evidence
         .panics
         .iter()
-        .any(|other| other.node == panic.node && other.replies < MANY_REPLIES);
+        .any(|other| other.node == panic.node && other.later_replies < MANY_REPLIES);
     is_recent || !is_wrong_result
 }
 
 /// Whether a lost error counts as a cause of the failure.
 pub(super) fn is_lost_cause(evidence: &Evidence, lost: &LostError) -> bool {
     let symptom = &evidence.symptom;
-    let has_other_cause = symptom.is_explained || symptom.is_invalid_history;
+    let has_other_cause = symptom.states_own_cause || symptom.is_invalid_history;
     if has_other_cause || lost.is_expected {
         return false;
     }
 
-    if symptom.has_waited || symptom.is_lost_connection {
-        lost.is_certain || lost.is_panic
+    if symptom.has_timed_out || symptom.is_lost_connection {
+        lost.is_certainly_lost || lost.is_panic
     } else {
-        lost.is_certain && !lost.is_shared && lost.replies < MANY_REPLIES
+        lost.is_certainly_lost && !lost.is_shared && lost.later_replies < MANY_REPLIES
     }
 }
 
@@ -455,7 +458,9 @@ pub(super) fn is_lost_cause(evidence: &Evidence, lost: &LostError) -> bool {
 /// may have caused that panic.
 fn insert_lost_error(defects: &mut Vec<Finding>, lost: &LostError) {
     let is_later_panic = |defect: &Finding| match defect {
-        Finding::Panic(panic) => panic.status.is_none() && panic.before < lost.before,
+        Finding::Panic(panic) => {
+            panic.status.is_none() && panic.time_before_failure < lost.time_before_failure
+        }
         _ => false,
     };
 

@@ -11,8 +11,8 @@ use peer_base::diag::hang::{
 use peer_base::diag::node_id::NodeId;
 
 use super::rank;
-use crate::cause::evidence::{Call, Evidence, Panic, Role, Symptom};
-use crate::cause::first_cause::{Counted, Finding};
+use crate::cause::evidence::{Call, Evidence, Panic, PanicRole, Symptom};
+use crate::cause::first_cause::{Finding, MergedFinding};
 use crate::cause::samples::{
     call, chain, clean_exit, crash, cycle, long_poll, panic, party, request, time_out, wrong_value,
 };
@@ -43,7 +43,7 @@ fn listed(evidence: &Evidence) -> Vec<Listed> {
 }
 
 /// The line of the finding's most important source location.
-fn main_line(merged: &Counted) -> u32 {
+fn main_line(merged: &MergedFinding) -> u32 {
     let (_, location) = merged.finding.sites()[0];
     location.line
 }
@@ -67,12 +67,12 @@ fn spinning_thread(node: &str, at: u32) -> WaitChain {
 #[test]
 fn an_old_panic_heads_any_failure() {
     let evidence = Evidence {
-        panics: vec![panic("b", 1, 2, Role::Original)],
+        panics: vec![panic("b", 1, 2, PanicRole::Original)],
         ..wrong_value(slow_work())
     };
     assert_eq!(listed(&evidence), [Proof(1)]);
     assert_eq!(
-        rank(&evidence).cause.unwrap().before(),
+        rank(&evidence).cause.unwrap().time_before_failure(),
         Some(Duration::from_secs(2))
     );
 }
@@ -81,8 +81,8 @@ fn an_old_panic_heads_any_failure() {
 fn a_panic_is_a_bystander_from_ten_replies_on() {
     let after = |replies| {
         let panics = vec![Panic {
-            replies,
-            ..panic("a", 1, 0, Role::Original)
+            later_replies: replies,
+            ..panic("a", 1, 0, PanicRole::Original)
         }];
         listed(&Evidence {
             panics,
@@ -98,7 +98,7 @@ fn a_panic_is_a_bystander_from_ten_replies_on() {
 #[test]
 fn a_request_is_followed_behind_an_old_panic() {
     let evidence = Evidence {
-        panics: vec![panic("a", 1, 6, Role::Original)],
+        panics: vec![panic("a", 1, 6, PanicRole::Original)],
         ..time_out(long_poll())
     };
     assert_eq!(listed(&evidence), [Proof(1), Path(70)]);
@@ -107,8 +107,8 @@ fn a_request_is_followed_behind_an_old_panic() {
 #[test]
 fn a_panic_outranks_a_long_poll_and_is_counted() {
     let panics = vec![
-        panic("b", 1, 3, Role::Original),
-        panic("a", 1, 3, Role::Original),
+        panic("b", 1, 3, PanicRole::Original),
+        panic("a", 1, 3, PanicRole::Original),
     ];
     let evidence = Evidence {
         panics,
@@ -120,7 +120,7 @@ fn a_panic_outranks_a_long_poll_and_is_counted() {
     assert_eq!(listed(&evidence), [Proof(1), Path(70)]);
     let cause = rank(&evidence).cause.unwrap();
     assert_eq!(
-        (cause.node(), &cause.proofs[0].others[..]),
+        (cause.node(), &cause.proofs[0].other_nodes[..]),
         (Some(&NodeId::named("b")), &[NodeId::named("a")][..])
     );
 }
@@ -140,7 +140,7 @@ fn slow_work_is_one_candidate_for_all_nodes() {
     let evidence = time_out(slow_work());
     assert_eq!(listed(&evidence), [Candidate(43)]);
     assert_eq!(
-        rank(&evidence).cause.unwrap().candidates[0].others,
+        rank(&evidence).cause.unwrap().candidates[0].other_nodes,
         ["b", "c"].map(NodeId::named)
     );
 }
@@ -224,7 +224,7 @@ fn a_missing_task_is_a_fact() {
         ..slow_work()
     });
     assert_eq!(
-        (listed(&evidence), rank(&evidence).missing),
+        (listed(&evidence), rank(&evidence).missing_parties),
         (vec![Aside(43)], Some(missing))
     );
 }
@@ -236,7 +236,7 @@ fn a_deadlock_outranks_the_call_that_waits_on_another_node() {
         ..HangEvidence::default()
     });
     evidence.calls = vec![call("a", 2)];
-    evidence.symptom.nodes = vec![NodeId::named("a")];
+    evidence.symptom.named_nodes = vec![NodeId::named("a")];
     assert_eq!(listed(&evidence), [Proof(1), Path(2)]);
 }
 
@@ -259,8 +259,8 @@ fn a_call_outranks_a_cast_of_the_same_function() {
 #[test]
 fn a_followers_crash_outranks_the_error_of_its_leader() {
     let symptom = Symptom {
-        is_explained: true,
-        nodes: vec![NodeId::named("a")],
+        states_own_cause: true,
+        named_nodes: vec![NodeId::named("a")],
         ..Symptom::default()
     };
     let failed = Evidence {
@@ -275,7 +275,7 @@ fn a_followers_crash_outranks_the_error_of_its_leader() {
     assert_eq!(listed(&with_crash), [Proof(1)]);
 
     let with_panic = Evidence {
-        panics: vec![panic("b", 1, 0, Role::Original)],
+        panics: vec![panic("b", 1, 0, PanicRole::Original)],
         ..failed
     };
     assert_eq!(listed(&with_panic), [Proof(1)]);
@@ -289,7 +289,7 @@ fn a_crash_heads_the_failure_of_a_test_that_polls() {
     };
     evidence.symptom.is_polling = true;
     assert_eq!(
-        rank(&evidence).cause.unwrap().head(),
+        rank(&evidence).cause.unwrap().main_finding(),
         Some(&Finding::Exit(crash("b", 1)))
     );
 }
@@ -321,7 +321,7 @@ fn a_time_out_accuses_whatever_an_assertion_accuses() {
     ];
     let events = [
         Evidence {
-            panics: vec![panic("a", 1, 0, Role::Original)],
+            panics: vec![panic("a", 1, 0, PanicRole::Original)],
             ..Evidence::default()
         },
         Evidence {
@@ -335,7 +335,7 @@ fn a_time_out_accuses_whatever_an_assertion_accuses() {
     ];
     for mut evidence in hangs.map(wrong_value).into_iter().chain(events) {
         let is_listed = !listed(&evidence).is_empty();
-        evidence.symptom.has_waited = true;
+        evidence.symptom.has_timed_out = true;
         assert_eq!(rank(&evidence).cause.is_some(), is_listed, "{evidence:?}");
     }
 }

@@ -7,8 +7,8 @@ use peer_base::diag::node_id::NodeId;
 
 use super::proofs::{MANY_REPLIES, is_lost_cause};
 use super::*;
-use crate::cause::evidence::{Call, Exit, LostError, MissedBarrier, Role};
-use crate::cause::first_cause::Class;
+use crate::cause::evidence::{Call, Exit, LostError, MissedBarrier, PanicRole};
+use crate::cause::first_cause::CauseClass;
 use crate::cause::samples::{
     self, chain, clean_exit, crash, cycle, long_poll, panic, party, request, time_out, wrong_value,
 };
@@ -16,9 +16,9 @@ use crate::facts::place::Place;
 
 /// Returns the class of the cause, and the source line of its leading finding. The line is 0 if
 /// there is none.
-fn head(evidence: &Evidence) -> Option<(Class, u32)> {
+fn head(evidence: &Evidence) -> Option<(CauseClass, u32)> {
     let cause = rank(evidence).cause?;
-    let sites = cause.head().map(Finding::sites).unwrap_or_default();
+    let sites = cause.main_finding().map(Finding::sites).unwrap_or_default();
     let line = sites.first().map_or(0, |(_, location)| location.line);
     Some((cause.class(), line))
 }
@@ -33,7 +33,7 @@ fn the_first_row_of_the_table_that_applies_is_the_cause() {
         chain("e", 60, PartyActivity::Spins),
         chain("a", 40, PartyActivity::BlocksRuntime),
     ];
-    evidence.panics = vec![panic("f", 50, 60, Role::Original)];
+    evidence.panics = vec![panic("f", 50, 60, PanicRole::Original)];
     evidence.hang.suspects = vec![chain(
         "g",
         90,
@@ -42,18 +42,28 @@ fn the_first_row_of_the_table_that_applies_is_the_cause() {
 
     // Each row has the expected head, and a function that removes its evidence.
     type Remove = fn(&mut Evidence);
-    let rows: [((Class, u32), Remove); 9] = [
-        ((Class::Proof, 10), |evidence| _ = evidence.exits.remove(0)),
-        ((Class::Proof, 0), |evidence| evidence.hang.stopped.clear()),
-        ((Class::Proof, 30), |evidence| evidence.hang.cycles.clear()),
-        ((Class::Proof, 40), |evidence| {
+    let rows: [((CauseClass, u32), Remove); 9] = [
+        ((CauseClass::Proof, 10), |evidence| {
+            _ = evidence.exits.remove(0)
+        }),
+        ((CauseClass::Proof, 0), |evidence| {
+            evidence.hang.stopped.clear()
+        }),
+        ((CauseClass::Proof, 30), |evidence| {
+            evidence.hang.cycles.clear()
+        }),
+        ((CauseClass::Proof, 40), |evidence| {
             _ = evidence.hang.stalls.pop()
         }),
-        ((Class::Proof, 50), |evidence| evidence.panics.clear()),
-        ((Class::Path, 70), |evidence| evidence.hang.requests.clear()),
-        ((Class::Proof, 60), |evidence| evidence.hang.stalls.clear()),
-        ((Class::Proof, 80), |evidence| evidence.exits.clear()),
-        ((Class::Unknown, 0), |evidence| {
+        ((CauseClass::Proof, 50), |evidence| evidence.panics.clear()),
+        ((CauseClass::Path, 70), |evidence| {
+            evidence.hang.requests.clear()
+        }),
+        ((CauseClass::Proof, 60), |evidence| {
+            evidence.hang.stalls.clear()
+        }),
+        ((CauseClass::Proof, 80), |evidence| evidence.exits.clear()),
+        ((CauseClass::Unknown, 0), |evidence| {
             evidence.hang.suspects.clear()
         }),
     ];
@@ -70,13 +80,13 @@ fn a_proof_needs_no_time_out_and_a_path_does() {
         stalls: vec![chain("a", 1, PartyActivity::Spins)],
         ..long_poll()
     });
-    assert_eq!(head(&spin), Some((Class::Proof, 1)));
+    assert_eq!(head(&spin), Some((CauseClass::Proof, 1)));
 
     let deadlock = wrong_value(HangEvidence {
         cycles: vec![cycle("b", 2, None)],
         ..long_poll()
     });
-    assert_eq!(head(&deadlock), Some((Class::Proof, 2)));
+    assert_eq!(head(&deadlock), Some((CauseClass::Proof, 2)));
 
     let open_request = wrong_value(long_poll());
     assert_eq!(head(&open_request), None);
@@ -87,10 +97,10 @@ fn a_proof_needs_no_time_out_and_a_path_does() {
 fn a_call_on_another_node_than_the_awaited_one_is_no_path() {
     let mut evidence = time_out(HangEvidence::default());
     evidence.calls = vec![samples::call("healthy", 7)];
-    assert_eq!(head(&evidence), Some((Class::Path, 7)));
+    assert_eq!(head(&evidence), Some((CauseClass::Path, 7)));
 
-    evidence.symptom.nodes = vec![NodeId::named("stuck")];
-    assert_eq!(head(&evidence), Some((Class::Unknown, 0)));
+    evidence.symptom.named_nodes = vec![NodeId::named("stuck")];
+    assert_eq!(head(&evidence), Some((CauseClass::Unknown, 0)));
 }
 
 #[test]
@@ -99,7 +109,7 @@ fn a_test_that_polls_waits_for_no_request() {
     evidence.symptom.is_polling = true;
     assert_eq!((head(&evidence), rank(&evidence).asides.len()), (None, 1));
     evidence.exits = vec![clean_exit("tool", 80)];
-    assert_eq!(head(&evidence), Some((Class::Proof, 80)));
+    assert_eq!(head(&evidence), Some((CauseClass::Proof, 80)));
 }
 
 #[test]
@@ -108,22 +118,22 @@ fn an_earlier_err_does_not_hide_the_exit_behind_a_lost_connection() {
         exits: vec![clean_exit("b", 80)],
         ..Evidence::default()
     };
-    evidence.symptom.is_returned = true;
+    evidence.symptom.has_returned_error = true;
     assert_eq!(head(&evidence), None);
     evidence.symptom.is_lost_connection = true;
-    assert_eq!(head(&evidence), Some((Class::Proof, 80)));
+    assert_eq!(head(&evidence), Some((CauseClass::Proof, 80)));
 }
 
 #[test]
 fn an_open_request_does_not_hide_where_the_test_waits() {
     let evidence = Evidence {
-        place: Some(Place::of_reply("at t.rs:3".into())),
+        test_place: Some(Place::from_reply("at t.rs:3".into())),
         ..time_out(long_poll())
     };
     let paths = rank(&evidence).cause.unwrap().paths;
     let paths: Vec<_> = paths.into_iter().map(|path| path.finding).collect();
     assert!(
-        matches!(paths[..], [Finding::Request(_), Finding::Test(_)]),
+        matches!(paths[..], [Finding::Request(_), Finding::TestPlace(_)]),
         "{paths:?}"
     );
 }
@@ -133,36 +143,36 @@ fn a_cycle_with_a_way_out_is_a_proof_only_if_something_suffers_from_it() {
     let class = |cycle, has_waited| {
         let mut evidence = Evidence::default();
         evidence.hang.cycles = vec![cycle];
-        evidence.symptom.has_waited = has_waited;
+        evidence.symptom.has_timed_out = has_waited;
         head(&evidence).map(|(class, _)| class)
     };
 
     let timed = cycle("a", 1, Some(CycleEscape::Timer));
     assert_eq!(
         [class(timed.clone(), false), class(timed, true)],
-        [None, Some(Class::Proof)]
+        [None, Some(CauseClass::Proof)]
     );
 
     let other = cycle("a", 1, Some(CycleEscape::Other));
-    assert_eq!(class(other.clone(), true), Some(Class::Unknown));
+    assert_eq!(class(other.clone(), true), Some(CauseClass::Unknown));
 
     let awaited = WaitCycle {
         holds_up_request: true,
         ..other
     };
-    assert_eq!(class(awaited, false), Some(Class::Proof));
+    assert_eq!(class(awaited, false), Some(CauseClass::Proof));
 
     let ended = WaitCycle {
         age: Some(Duration::ZERO),
         ..cycle("a", 1, None)
     };
-    assert_eq!(class(ended, true), Some(Class::Unknown));
+    assert_eq!(class(ended, true), Some(CauseClass::Unknown));
 }
 
 #[test]
 fn equal_findings_are_counted() {
     let panics = ["a", "b", "a", "c"]
-        .map(|node| panic(node, 1, 2, Role::Original))
+        .map(|node| panic(node, 1, 2, PanicRole::Original))
         .to_vec();
     let Diagnosis { cause, asides, .. } = rank(&Evidence {
         panics,
@@ -170,7 +180,7 @@ fn equal_findings_are_counted() {
     });
     let proofs = cause.unwrap().proofs;
     assert_eq!(
-        (proofs.len(), &proofs[0].others[..], asides.len()),
+        (proofs.len(), &proofs[0].other_nodes[..], asides.len()),
         (1, &["b", "c"].map(NodeId::named)[..], 0)
     );
 }
@@ -178,26 +188,26 @@ fn equal_findings_are_counted() {
 #[test]
 fn a_double_panic_is_the_first_one_however_long_the_abort_takes() {
     let panics = vec![
-        panic("a", 1, 90, Role::Original),
-        panic("a", 2, 9, Role::Original),
-        panic("a", 3, 8, Role::InCleanup),
+        panic("a", 1, 90, PanicRole::Original),
+        panic("a", 2, 9, PanicRole::Original),
+        panic("a", 3, 8, PanicRole::InCleanup),
     ];
     let evidence = Evidence {
         panics,
         exits: vec![crash("a", 4)],
         ..Evidence::default()
     };
-    assert_eq!(head(&evidence), Some((Class::Proof, 2)));
+    assert_eq!(head(&evidence), Some((CauseClass::Proof, 2)));
 }
 
 #[test]
 fn a_crash_does_not_follow_from_an_old_panic() {
     let evidence = Evidence {
-        panics: vec![panic("a", 1, 9, Role::Original)],
+        panics: vec![panic("a", 1, 9, PanicRole::Original)],
         exits: vec![crash("a", 4)],
         ..time_out(long_poll())
     };
-    assert_eq!(head(&evidence), Some((Class::Proof, 4)));
+    assert_eq!(head(&evidence), Some((CauseClass::Proof, 4)));
     assert!(rank(&evidence).cause.unwrap().paths.is_empty() && rank(&evidence).asides.len() == 1);
 }
 
@@ -210,19 +220,23 @@ fn a_panic_that_follows_from_another_or_that_the_test_expected_is_no_cause() {
         })
     };
     let poisoned = rank_panics(&[
-        panic("a", 1, 9, Role::Original),
-        panic("a", 2, 0, Role::Consequence),
+        panic("a", 1, 9, PanicRole::Original),
+        panic("a", 2, 0, PanicRole::Consequence),
     ]);
     assert_eq!(
         (poisoned.cause.unwrap().proofs.len(), poisoned.asides.len()),
         (1, 1)
     );
     assert!(
-        rank_panics(&[panic("a", 2, 0, Role::Consequence)])
+        rank_panics(&[panic("a", 2, 0, PanicRole::Consequence)])
             .cause
             .is_some()
     );
-    assert!(rank_panics(&[panic("a", 1, 0, Role::Past)]).cause.is_none());
+    assert!(
+        rank_panics(&[panic("a", 1, 0, PanicRole::Past)])
+            .cause
+            .is_none()
+    );
 }
 
 #[test]
@@ -230,10 +244,10 @@ fn a_cast_is_a_path_only_at_a_barrier() {
     let cast = Call {
         node: NodeId::named("a"),
         function: "serve".to_owned(),
-        place: Place::of_reply("at kv.rs:5".into()),
+        place: Place::from_reply("at kv.rs:5".into()),
         chain: WaitChain::default(),
         is_awaited: false,
-        is_named: false,
+        is_named_by_failure: false,
     };
     let mut evidence = Evidence {
         calls: vec![cast],
@@ -241,36 +255,36 @@ fn a_cast_is_a_path_only_at_a_barrier() {
     };
     assert_eq!(head(&evidence), None);
     evidence.symptom.is_barrier = true;
-    assert_eq!(head(&evidence), Some((Class::Path, 5)));
+    assert_eq!(head(&evidence), Some((CauseClass::Path, 5)));
 }
 
 #[test]
 fn an_unlinked_crash_is_the_cause_only_if_the_test_misses_a_server() {
     let mut evidence = Evidence {
         exits: vec![Exit {
-            relation: Relation::Unlinked,
+            relation: PeerRelation::Unlinked,
             ..crash("db", 1)
         }],
         ..Evidence::default()
     };
     assert_eq!((head(&evidence), rank(&evidence).asides.len()), (None, 1));
     evidence.symptom.is_lost_connection = true;
-    assert_eq!(head(&evidence), Some((Class::Proof, 1)));
-    evidence.panics = vec![panic("a", 2, 0, Role::Original)];
-    assert_eq!(head(&evidence), Some((Class::Proof, 2)));
+    assert_eq!(head(&evidence), Some((CauseClass::Proof, 1)));
+    evidence.panics = vec![panic("a", 2, 0, PanicRole::Original)];
+    assert_eq!(head(&evidence), Some((CauseClass::Proof, 2)));
 }
 
 #[test]
 fn a_stuck_request_precedes_an_unlinked_crash() {
     let exits = vec![Exit {
-        relation: Relation::Unlinked,
+        relation: PeerRelation::Unlinked,
         ..crash("db", 1)
     }];
     let without_request = Evidence {
         exits: exits.clone(),
         ..time_out(HangEvidence::default())
     };
-    assert_eq!(head(&without_request), Some((Class::Proof, 1)));
+    assert_eq!(head(&without_request), Some((CauseClass::Proof, 1)));
 
     let mut evidence = Evidence {
         exits,
@@ -281,10 +295,10 @@ fn a_stuck_request_precedes_an_unlinked_crash() {
             head(&evidence).map(|(class, _)| class),
             rank(&evidence).asides.len()
         ),
-        (Some(Class::Path), 1)
+        (Some(CauseClass::Path), 1)
     );
     evidence.symptom.is_polling = true;
-    assert_eq!(head(&evidence), Some((Class::Proof, 1)));
+    assert_eq!(head(&evidence), Some((CauseClass::Proof, 1)));
 }
 
 #[test]
@@ -293,16 +307,16 @@ fn a_spin_on_an_uninvolved_node_follows_the_failure() {
     evidence.hang.stalls = vec![chain("b", 1, PartyActivity::Spins)];
     assert_eq!(
         head(&evidence),
-        Some((Class::Proof, 1)),
+        Some((CauseClass::Proof, 1)),
         "a task delays others"
     );
-    evidence.symptom.nodes.push(NodeId::named("a"));
+    evidence.symptom.named_nodes.push(NodeId::named("a"));
     assert_eq!(
         (head(&evidence), rank(&evidence).bystanders.len()),
         (None, 1),
         "the failure is about another node"
     );
-    evidence.symptom.nodes.clear();
+    evidence.symptom.named_nodes.clear();
     evidence.hang.stalls[0].parties[0].is_thread = true;
     let Diagnosis {
         cause,
@@ -311,18 +325,18 @@ fn a_spin_on_an_uninvolved_node_follows_the_failure() {
         ..
     } = rank(&evidence);
     assert_eq!((cause, bystanders.len(), asides.len()), (None, 1, 0));
-    evidence.symptom.nodes.push(NodeId::named("b"));
+    evidence.symptom.named_nodes.push(NodeId::named("b"));
     assert_eq!(
         (head(&evidence), rank(&evidence).bystanders.len()),
-        (Some((Class::Proof, 1)), 0)
+        (Some((CauseClass::Proof, 1)), 0)
     );
 }
 
 #[test]
 fn a_panic_before_many_replies_explains_a_time_out_but_no_wrong_result() {
     let old = Panic {
-        replies: 24,
-        ..panic("a", 1, 12, Role::Original)
+        later_replies: 24,
+        ..panic("a", 1, 12, PanicRole::Original)
     };
     let mut evidence = Evidence {
         panics: vec![old.clone()],
@@ -335,14 +349,16 @@ fn a_panic_before_many_replies_explains_a_time_out_but_no_wrong_result() {
         ..
     } = rank(&evidence);
     assert_eq!((cause, bystanders.len(), asides.len()), (None, 1, 0));
-    evidence.panics.push(panic("a", 2, 0, Role::Consequence));
-    assert_eq!(head(&evidence), Some((Class::Proof, 1)));
+    evidence
+        .panics
+        .push(panic("a", 2, 0, PanicRole::Consequence));
+    assert_eq!(head(&evidence), Some((CauseClass::Proof, 1)));
 
     let timed_out = Evidence {
         panics: vec![old],
         ..time_out(HangEvidence::default())
     };
-    assert_eq!(head(&timed_out), Some((Class::Proof, 1)));
+    assert_eq!(head(&timed_out), Some((CauseClass::Proof, 1)));
 }
 
 #[test]
@@ -350,10 +366,10 @@ fn a_barrier_leads_to_the_missing_node() {
     let call = |node, at: u32| Call {
         node: NodeId::named(node),
         function: "meet".to_owned(),
-        place: Place::of_reply(format!("at kv.rs:{at}")),
+        place: Place::from_reply(format!("at kv.rs:{at}")),
         chain: WaitChain::default(),
         is_awaited: true,
-        is_named: true,
+        is_named_by_failure: true,
     };
     let barrier = Some(MissedBarrier {
         name: "go".to_owned(),
@@ -364,7 +380,7 @@ fn a_barrier_leads_to_the_missing_node() {
         calls: vec![call("a", 1), call("b", 2)],
         ..time_out(HangEvidence::default())
     };
-    assert_eq!(head(&evidence), Some((Class::Path, 2)));
+    assert_eq!(head(&evidence), Some((CauseClass::Path, 2)));
     evidence.calls.pop();
     let cause = rank(&evidence).cause.unwrap();
     assert_eq!(
@@ -386,7 +402,7 @@ fn a_node_that_lacks_several_kinds_of_tasks_has_another_role() {
             ..HangEvidence::default()
         };
         rank(&time_out(hang))
-            .missing
+            .missing_parties
             .map(|missing| missing.node.name.to_string())
     };
     assert_eq!(lacks(&[("b", 1), ("b", 2)]), None);
@@ -412,7 +428,7 @@ fn threads_at_one_lock_are_listed_once_as_its_holders() {
             requests: vec![request("a", through_a_task)],
             ..HangEvidence::default()
         });
-        crate::render::findings::block(&rank(&evidence).cause.unwrap())
+        crate::render::findings::render_first_cause(&rank(&evidence).cause.unwrap())
             .matches("holder is unknown")
             .count()
     };
@@ -425,11 +441,11 @@ fn a_lost_error_leads_only_if_it_is_certain_and_came_first() {
     let lost = LostError {
         node: Some(NodeId::named("a")),
         text: "the port is taken".to_owned(),
-        before: Duration::from_secs(5),
-        is_certain: true,
+        time_before_failure: Duration::from_secs(5),
+        is_certainly_lost: true,
         is_panic: false,
         is_shared: false,
-        replies: 0,
+        later_replies: 0,
         is_expected: false,
     };
     let leads = |lost: &LostError, panics: &[Panic]| {
@@ -441,7 +457,8 @@ fn a_lost_error_leads_only_if_it_is_certain_and_came_first() {
         let Diagnosis { cause, asides, .. } = rank(&evidence);
         let proofs = cause.unwrap_or_default().proofs;
 
-        let is_lost_error = |listed: &Counted| listed.finding == Finding::LostError(lost.clone());
+        let is_lost_error =
+            |listed: &MergedFinding| listed.finding == Finding::LostError(lost.clone());
         let all_listed = proofs.iter().chain(&asides);
         assert_eq!(all_listed.filter(|listed| is_lost_error(listed)).count(), 1);
         proofs.first().is_some_and(is_lost_error)
@@ -455,13 +472,13 @@ fn a_lost_error_leads_only_if_it_is_certain_and_came_first() {
     };
     assert!(!is_lost_cause(&wrong_result, &on_shared_node));
     let before_many_replies = LostError {
-        replies: MANY_REPLIES,
+        later_replies: MANY_REPLIES,
         ..lost.clone()
     };
     assert!(!is_lost_cause(&wrong_result, &before_many_replies));
 
-    assert!(leads(&lost, &[panic("b", 1, 4, Role::Original)]));
-    assert!(!leads(&lost, &[panic("b", 1, 6, Role::Original)]));
+    assert!(leads(&lost, &[panic("b", 1, 4, PanicRole::Original)]));
+    assert!(!leads(&lost, &[panic("b", 1, 6, PanicRole::Original)]));
 
     let expected = LostError {
         is_expected: true,
@@ -469,12 +486,12 @@ fn a_lost_error_leads_only_if_it_is_certain_and_came_first() {
     };
     assert!(!leads(&expected, &[]));
     let uncertain = LostError {
-        is_certain: false,
+        is_certainly_lost: false,
         ..lost.clone()
     };
     assert!(!leads(&uncertain, &[]));
     let uncertain_panic = LostError {
-        is_certain: false,
+        is_certainly_lost: false,
         is_panic: true,
         ..lost
     };

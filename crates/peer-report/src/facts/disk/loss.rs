@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use peer_base::util::sort;
 
-use super::words::{RANGE_SYNC, count, pages};
+use super::words::{RANGE_SYNC_NOTE, format_count, format_pages};
 
 /// The unsynced changes that `Peer::power_off` has undone. `Display` lists the affected files
 /// in the same way as a test report does.
@@ -143,15 +143,15 @@ impl PowerLoss {
     /// Says how much was lost, or why nothing was.
     fn describe_outcome(&self) -> String {
         if !self.files.is_empty() {
-            let files = count(self.files.len() as u64, "file");
-            let bytes = count(self.bytes(), "byte");
+            let files = format_count(self.files.len() as u64, "file");
+            let bytes = format_count(self.bytes(), "byte");
             format!("{files} changed, {bytes} lost")
         } else if self.has_torn() {
             "all unsynced changes were kept".to_owned()
         } else if !self.had_files {
             "the node has no file in its directory".to_owned()
         } else if !self.exempt.is_empty() {
-            let files = count(self.exempt.len() as u64, "file");
+            let files = format_count(self.exempt.len() as u64, "file");
             format!("nothing lost, {files} not tested")
         } else {
             "everything was synced".to_owned()
@@ -212,10 +212,10 @@ impl fmt::Display for FileLoss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut effects = Vec::new();
         if self.bytes > 0 {
-            effects.push(format!("lost {}", count(self.bytes, "byte")));
+            effects.push(format!("lost {}", format_count(self.bytes, "byte")));
         }
         if self.truncated > 0 {
-            let bytes = count(self.truncated, "truncated byte");
+            let bytes = format_count(self.truncated, "truncated byte");
             effects.push(format!("regained {bytes}"));
         }
         if let Some(effect) = self.change.describe() {
@@ -224,11 +224,11 @@ impl fmt::Display for FileLoss {
         write!(f, "{:?} {}", self.path, effects.join(" and "))?;
 
         if !self.dropped_pages.is_empty() {
-            let dropped_pages = pages(&self.dropped_pages);
+            let dropped_pages = format_pages(&self.dropped_pages);
             write!(f, "; a failed sync had dropped {dropped_pages}")?;
         }
         if self.has_range_sync && self.bytes > 0 {
-            write!(f, "; {RANGE_SYNC}")?;
+            write!(f, "; {RANGE_SYNC_NOTE}")?;
         }
         Ok(())
     }

@@ -1,19 +1,20 @@
 //! The phrases that the reports about disks share.
 
 /// Explains why a file has lost data although the node may seem to have synced it.
-pub const RANGE_SYNC: &str = "the node called `sync_file_range` on it, which makes nothing durable";
+pub const RANGE_SYNC_NOTE: &str =
+    "the node called `sync_file_range` on it, which makes nothing durable";
 
 /// The maximum number of page ranges in one list.
 const MAX_LISTED_RANGES: usize = 12;
 
 /// Formats a number with its noun, as in `1 file` and `2 files`.
-pub fn count(number: u64, noun: &str) -> String {
+pub fn format_count(number: u64, noun: &str) -> String {
     let plural_suffix = if number == 1 { "" } else { "s" };
     format!("{number} {noun}{plural_suffix}")
 }
 
 /// Lists ascending page numbers, as in `pages 0, 4-7`.
-pub fn pages(numbers: &[u64]) -> String {
+pub fn format_pages(numbers: &[u64]) -> String {
     if let [only] = numbers {
         return format!("page {only}");
     }

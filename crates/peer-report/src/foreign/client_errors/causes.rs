@@ -34,7 +34,7 @@ pub fn is_lost_connection(text: &str) -> bool {
 }
 
 /// Whether the error in `text` is a consequence of an earlier panic.
-pub fn is_consequence(text: &str) -> bool {
+pub fn is_consequence_of_panic(text: &str) -> bool {
     CONSEQUENCES_OF_PANICS
         .iter()
         .any(|error| text.contains(error))

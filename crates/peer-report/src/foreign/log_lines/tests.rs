@@ -208,7 +208,7 @@ const OTHERS: &[&str] = &[
     "kv.store - INFO - failed to find a cache",
     "10:00:00,123:INFO:failed to find a cache",
     r#"level=DEBUG-4 msg="failed to find a cache""#,
-    "Level::ERROR: 0",
+    "LogLevel::ERROR: 0",
     "<!-- a < b and [error] is a tag",
     "no ERROR so far",
     "No ERROR so far",
@@ -313,14 +313,14 @@ const WARNINGS: &[(&str, &str)] = &[
 
 #[test]
 fn errors_and_warnings_are_recognised_with_their_messages() {
-    for (lines, level) in [(ERRORS, Level::Error), (WARNINGS, Level::Warning)] {
+    for (lines, level) in [(ERRORS, LogLevel::Error), (WARNINGS, LogLevel::Warning)] {
         for (line, message) in lines {
-            let expected = Logged {
+            let expected = ParsedLine {
                 level,
                 message: (*message).to_owned(),
                 is_heading: false,
             };
-            assert_eq!(Logged::of(line), expected, "{line}");
+            assert_eq!(ParsedLine::parse(line), expected, "{line}");
         }
     }
 }
@@ -328,7 +328,7 @@ fn errors_and_warnings_are_recognised_with_their_messages() {
 #[test]
 fn a_line_that_only_mentions_an_error_is_none() {
     for line in OTHERS {
-        assert_ne!(Logged::of(line).level, Level::Error, "{line}");
+        assert_ne!(ParsedLine::parse(line).level, LogLevel::Error, "{line}");
     }
     for line in [
         "7:M 26 Dec 2026 13:31:49.570 # Server initialized",
@@ -337,21 +337,21 @@ fn a_line_that_only_mentions_an_error_is_none() {
         "step 2 # of 3 is done",
         "Dec 26 13:20:20.123 DEBG failed to find a snapshot",
     ] {
-        assert_eq!(Logged::of(line).level, Level::Info, "{line}");
+        assert_eq!(ParsedLine::parse(line).level, LogLevel::Info, "{line}");
     }
 }
 
 #[test]
 fn a_name_or_a_url_is_no_level() {
     for line in MENTIONS {
-        assert_eq!(Logged::of(line).level, Level::Info, "{line}");
+        assert_eq!(ParsedLine::parse(line).level, LogLevel::Info, "{line}");
     }
 }
 
 /// A line of `real_output.txt` with its labels.
 struct Sample {
     line: String,
-    level: Level,
+    level: LogLevel,
     message: &'static str,
 }
 
@@ -364,9 +364,9 @@ fn real_output() -> Vec<Sample> {
     while let Some(row) = rows.next() {
         let (level, line) = row.split_once(" | ").expect("a level precedes the line");
         let level = match level.trim_end() {
-            "info" => Level::Info,
-            "warning" => Level::Warning,
-            "error" => Level::Error,
+            "info" => LogLevel::Info,
+            "warning" => LogLevel::Warning,
+            "error" => LogLevel::Error,
             other => panic!("unknown level: {other}"),
         };
         let message = rows
@@ -388,7 +388,7 @@ fn the_output_of_real_programs_has_its_levels_and_messages() {
     assert!(!samples.is_empty());
 
     for sample in samples {
-        let logged = Logged::of(&sample.line);
+        let logged = ParsedLine::parse(&sample.line);
         assert_eq!(logged.level, sample.level, "{}", sample.line);
         assert_eq!(logged.message, sample.message, "{}", sample.line);
     }
@@ -400,9 +400,9 @@ fn a_line_that_is_cut_or_has_a_wide_character_anywhere_is_parsed() {
         for (at, _) in line.char_indices().take(80) {
             let (start, end) = line.split_at(at);
             for changed in [start, end, &format!("{start}€{end}")] {
-                let logged = Logged::of(changed);
+                let logged = ParsedLine::parse(changed);
                 assert!(
-                    logged.level == Level::Info || !logged.message.is_empty(),
+                    logged.level == LogLevel::Info || !logged.message.is_empty(),
                     "{changed}"
                 );
             }
@@ -422,9 +422,9 @@ fn lines_that_differ_only_in_a_number_keep_their_levels_when_grouped() {
         ["jobs failed: 0", "jobs failed: 3"],
         ["E1 10:00:00 up", "E0103 10:00:00 up"],
     ] {
-        let sorted = log_groups::sort(lines.into_iter());
-        assert_eq!(sorted[0].level, Level::Info, "{}", lines[0]);
-        assert_eq!(sorted[1].level, Level::Error, "{}", lines[1]);
+        let sorted = log_groups::classify(lines.into_iter());
+        assert_eq!(sorted[0].level, LogLevel::Info, "{}", lines[0]);
+        assert_eq!(sorted[1].level, LogLevel::Error, "{}", lines[1]);
     }
 }
 
@@ -446,8 +446,8 @@ fn days_and_workers_do_not_change_the_pattern() {
         ],
     ] {
         assert_eq!(
-            pattern(&Logged::of(first).message),
-            pattern(&Logged::of(second).message)
+            message_pattern(&ParsedLine::parse(first).message),
+            message_pattern(&ParsedLine::parse(second).message)
         );
     }
 }
@@ -460,9 +460,9 @@ fn the_first_line_of_a_traceback_or_a_panic_is_a_heading() {
     ] {
         assert!(
             matches!(
-                Logged::of(line),
-                Logged {
-                    level: Level::Error,
+                ParsedLine::parse(line),
+                ParsedLine {
+                    level: LogLevel::Error,
                     is_heading: true,
                     ..
                 }
@@ -474,23 +474,29 @@ fn the_first_line_of_a_traceback_or_a_panic_is_a_heading() {
 
 #[test]
 fn times_ports_and_ids_do_not_change_the_pattern() {
-    let lost =
-        pattern("lost 127.0.0.1:7001 after 1.5s, request 6f1c2a9e-beef-4c1d-9a2b-3e5f7a8b9c0d");
+    let lost = message_pattern(
+        "lost 127.0.0.1:7001 after 1.5s, request 6f1c2a9e-beef-4c1d-9a2b-3e5f7a8b9c0d",
+    );
     assert_eq!(
         lost,
-        pattern("lost [::1]:45002 after 20ms, request 00d1f3aa-12ab-4fff-8000-abcdefabcdef")
+        message_pattern(
+            "lost [::1]:45002 after 20ms, request 00d1f3aa-12ab-4fff-8000-abcdefabcdef"
+        )
     );
-    assert_ne!(lost, pattern("found 127.0.0.1:7001 after 1.5s, request 7"));
+    assert_ne!(
+        lost,
+        message_pattern("found 127.0.0.1:7001 after 1.5s, request 7")
+    );
 }
 
 #[test]
 fn a_structured_line_is_its_message_and_its_fields() {
     let line = r#"{"timestamp":"13:20","level":"warn","fields":{"job":7,"message":"failed","error":"no \"tea\""}}"#;
     assert_eq!(
-        structured(line),
+        parse_structured(line),
         Some(("WARN".to_owned(), r#"failed: no "tea" job=7"#.to_owned()))
     );
-    assert_eq!(structured("INFO set level=3 msg=4"), None);
+    assert_eq!(parse_structured("INFO set level=3 msg=4"), None);
 }
 
 #[test]

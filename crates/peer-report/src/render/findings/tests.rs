@@ -5,15 +5,15 @@ use std::time::Duration;
 use peer_base::diag::hang::{ChainLink, PartyActivity, WaitCycle, WaitKind};
 
 use super::*;
-use crate::cause::evidence::Role;
+use crate::cause::evidence::PanicRole;
 use crate::cause::samples::{self, call, chain, cycle, long_poll, party, request};
 
 const LOCK: PartyActivity = PartyActivity::Waits(Some(WaitKind::Lock));
 
-fn on_one_node(finding: Finding) -> Counted {
-    Counted {
+fn on_one_node(finding: Finding) -> MergedFinding {
+    MergedFinding {
         finding,
-        others: Vec::new(),
+        other_nodes: Vec::new(),
     }
 }
 
@@ -39,7 +39,7 @@ fn a_block_without_a_proof_says_that_the_cause_is_unknown() {
         ..FirstCause::default()
     };
     assert_eq!(
-        block(&cause),
+        render_first_cause(&cause),
         format!("{waited}\nthe cause is unknown: a healthy server can wait like this, too")
     );
     let cause = FirstCause {
@@ -47,7 +47,7 @@ fn a_block_without_a_proof_says_that_the_cause_is_unknown() {
         ..FirstCause::default()
     };
     assert_eq!(
-        block(&cause),
+        render_first_cause(&cause),
         format!("the cause is unknown; candidates:\n  {suspected}")
     );
 }
@@ -164,7 +164,7 @@ fn a_request_has_its_port_and_its_times() {
 
 #[test]
 fn a_wait_of_the_test_says_where_it_leads() {
-    let absent = |call| Finding::Absent(NodeId::named("a"), "go".to_owned(), call);
+    let absent = |call| Finding::AbsentFromBarrier(NodeId::named("a"), "go".to_owned(), call);
     for (finding, expected) in [
         (
             Finding::Call(call("a", 1)),
@@ -176,7 +176,7 @@ fn a_wait_of_the_test_says_where_it_leads() {
             "`a` did not arrive at the barrier `go`: it still runs `get`, at kv.rs:1",
         ),
         (
-            Finding::Test(call("a", 1).place),
+            Finding::TestPlace(call("a", 1).place),
             "the test was still waiting at kv.rs:1",
         ),
     ] {
@@ -187,8 +187,8 @@ fn a_wait_of_the_test_says_where_it_leads() {
 #[test]
 fn a_panic_among_other_findings_has_its_age_and_its_other_nodes() {
     let old = Finding::Panic(Panic {
-        before: Duration::from_millis(5500),
-        ..samples::panic("a", 1, 0, Role::Original)
+        time_before_failure: Duration::from_millis(5500),
+        ..samples::panic("a", 1, 0, PanicRole::Original)
     });
     let line = render_finding(&old, EventAge::Omitted);
     let others = vec![NodeId::named("b")];
@@ -196,13 +196,13 @@ fn a_panic_among_other_findings_has_its_age_and_its_other_nodes() {
         "{line} (5.5s before the failure)\n  and {}: `b`\n",
         more_nodes(&others)
     );
-    let proofs = vec![Counted {
+    let proofs = vec![MergedFinding {
         finding: old,
-        others,
+        other_nodes: others,
     }];
     let paths = vec![on_one_node(Finding::Call(call("a", 2)))];
     assert_eq!(
-        block(&FirstCause {
+        render_first_cause(&FirstCause {
             proofs,
             paths,
             ..FirstCause::default()
@@ -215,7 +215,7 @@ fn a_panic_among_other_findings_has_its_age_and_its_other_nodes() {
 fn a_panic_in_a_library_asks_for_a_backtrace() {
     let library_panic = Panic {
         lacks_backtrace: true,
-        ..samples::panic("a", 1, 0, Role::Original)
+        ..samples::panic("a", 1, 0, PanicRole::Original)
     };
     let text = render_panic(&library_panic, "");
     assert_eq!(
@@ -236,8 +236,8 @@ fn a_finding_that_explains_nothing_is_marked() {
         [&*expected; 2]
     );
     let outlived = on_one_node(Finding::Panic(Panic {
-        replies: 24,
-        ..samples::panic("a", 1, 0, Role::Original)
+        later_replies: 24,
+        ..samples::panic("a", 1, 0, PanicRole::Original)
     }));
     assert!(
         render_bystander(&outlived)

@@ -19,7 +19,7 @@ use peer_base::util::buffers;
 
 use crate::protocol::wire::dialect::DialectDecoder;
 use crate::protocol::wire::item::{FrameTooLong, StreamItem};
-use crate::term::reader::Problem;
+use crate::term::reader::DecodeError;
 use crate::term::tag;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,13 +92,13 @@ fn is_nibble_byte(bytes: &[u8], index: usize) -> bool {
 
 /// A function that appends the substitute message for an oversized term. Its arguments are the
 /// term's first [`HEAD_BYTES`] bytes, its length, and the limit.
-type SubstituteFn = fn(&[u8], usize, usize, &mut Vec<u8>) -> Result<(), Problem>;
+type SubstituteFn = fn(&[u8], usize, usize, &mut Vec<u8>) -> Result<(), DecodeError>;
 
 /// Finds the terms in the incoming byte stream, and translates them into this crate's messages.
 #[derive(Debug)]
 pub struct OtpDecoder {
     framing: OtpFraming,
-    translate: fn(&[u8], &mut Vec<u8>) -> Result<(), Problem>,
+    translate: fn(&[u8], &mut Vec<u8>) -> Result<(), DecodeError>,
     substitute: Option<SubstituteFn>,
     /// How many more bytes of the stream must be skipped, because they belong to an oversized term
     /// that was replaced.
@@ -191,7 +191,7 @@ impl DialectDecoder for OtpDecoder {
 impl OtpDecoder {
     pub fn new(
         framing: OtpFraming,
-        translate: fn(&[u8], &mut Vec<u8>) -> Result<(), Problem>,
+        translate: fn(&[u8], &mut Vec<u8>) -> Result<(), DecodeError>,
     ) -> Self {
         Self {
             framing,
@@ -486,7 +486,7 @@ impl OtpDecoder {
 mod tests {
     use super::*;
 
-    fn copy(term: &[u8], out: &mut Vec<u8>) -> Result<(), Problem> {
+    fn copy(term: &[u8], out: &mut Vec<u8>) -> Result<(), DecodeError> {
         out.extend_from_slice(term);
         Ok(())
     }

@@ -13,7 +13,7 @@ use crate::nemesis::nodes::board::Stage;
 use crate::nemesis::nodes::controller::{NodeController, NodeGuard, none_if_down};
 use crate::nemesis::nodes::damage::{self, Damage, NoFileFound};
 use crate::nemesis::nodes::holds::Hold;
-use crate::nemesis::schedule::{Action, Harm};
+use crate::nemesis::schedule::{Action, DamageKind};
 
 /// The period in which a slow node runs once. Linux uses the same for the processor quota of a
 /// container.
@@ -178,7 +178,7 @@ impl BuiltInFault<'_, '_> {
     fn record_damage(
         &self,
         target: &NodeController,
-        harm: Harm,
+        harm: DamageKind,
         result: Result<Damage, NoFileFound>,
     ) -> Impact {
         let (text, impact) = match &result {
@@ -215,7 +215,7 @@ fn seed_for_node(seed: u64, target: &NodeController) -> u64 {
 /// Damages a file of a node that is down. Returns `None` if the workload has restarted the node.
 async fn damage_file(
     node: &Peer,
-    harm: Harm,
+    harm: DamageKind,
     seed: u64,
     pattern: &str,
 ) -> Result<Option<Result<Damage, NoFileFound>>, Error> {

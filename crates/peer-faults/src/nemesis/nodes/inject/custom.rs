@@ -26,7 +26,7 @@ use super::{Impact, Injector, run_concurrently};
 use crate::nemesis::custom::{Callback, Custom};
 use crate::nemesis::nodes::board::Stage;
 use crate::nemesis::nodes::controller::NodeController;
-use crate::nemesis::nodes::evidence::error;
+use crate::nemesis::nodes::evidence::nemesis_error;
 
 /// How long a node may take to exit after the function `begin` of a fault with `stops_node` has
 /// returned.
@@ -169,12 +169,12 @@ impl Injector<'_> {
             Some(Ok(())) => Ok(()),
             Some(Err(failure)) => {
                 let what = format!("{subject} failed: {failure}\nat {}", failure.location());
-                Err(error(DetailedKind::Returned, what))
+                Err(nemesis_error(DetailedKind::Returned, what))
             }
             None => {
                 let limit = timeouts::format_duration(self.recovery);
                 let what = format!("{subject} did not return within {limit}");
-                Err(error(DetailedKind::Timeout, what)
+                Err(nemesis_error(DetailedKind::Timeout, what)
                     .hint("if it needs more time, raise `Nemesis::recovery`"))
             }
         }

@@ -82,7 +82,7 @@ impl Session {
 
         if let Some(period) = ended
             && !self.is_leaving()
-            && process::started(self.pid) == period.process_start_time
+            && process::process_start_time(self.pid) == period.process_start_time
         {
             self.attach_to_all_threads();
         }

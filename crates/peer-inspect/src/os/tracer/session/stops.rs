@@ -291,7 +291,7 @@ impl Session {
         if self.untraced_period.is_none() {
             self.untraced_period = Some(UntracedPeriod {
                 ends_at: Instant::now() + UNTRACED_TIME_AFTER_FAULTS,
-                process_start_time: process::started(self.pid),
+                process_start_time: process::process_start_time(self.pid),
             });
         }
 

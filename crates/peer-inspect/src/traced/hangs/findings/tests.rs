@@ -9,7 +9,9 @@ use super::*;
 use crate::traced::actor::{Holding, Resource, Wait};
 use crate::traced::hangs::requests::Framing;
 use crate::traced::sockets::{Endpoint, Socket, Sockets};
-use crate::traced::traffic::connections::{ObservedRequest, Tracked, period};
+use crate::traced::traffic::connections::{
+    ObservedRequest, TrackedConnection, period_before_failure,
+};
 use crate::traced::traffic::exchange::{Request, RequestStatus};
 
 /// The port of the test's connection to the first node.
@@ -30,7 +32,7 @@ fn actor(line: u32, waits: &[Wait], holds: &[Resource]) -> Actor {
     Actor {
         frames,
         waits: waits.to_vec(),
-        holds: holds.iter().copied().map(Holding::Sure).collect(),
+        holds: holds.iter().copied().map(Holding::Certain).collect(),
         ..Actor::default()
     }
 }
@@ -82,7 +84,7 @@ fn listening_on(port: u16) -> Sockets {
 }
 
 /// Returns a connection of the test to the first node, with an unanswered request.
-fn unanswered_connection(port: u16, sent_at: Instant, last_seen_at: Instant) -> Tracked {
+fn unanswered_connection(port: u16, sent_at: Instant, last_seen_at: Instant) -> TrackedConnection {
     let observed = ObservedRequest {
         request: Request {
             id: 1,
@@ -92,7 +94,7 @@ fn unanswered_connection(port: u16, sent_at: Instant, last_seen_at: Instant) -> 
         last_seen_at,
         ended_by: last_seen_at,
     };
-    Tracked {
+    TrackedConnection {
         endpoint: endpoint(port, 0),
         seen: [sent_at, last_seen_at],
         http2_request: Some(observed),
@@ -101,13 +103,13 @@ fn unanswered_connection(port: u16, sent_at: Instant, last_seen_at: Instant) -> 
 }
 
 /// Analyses nodes that run no remote function.
-fn analyse(nodes: &[NodeState<'_>], clients: Clients<'_>) -> HangEvidence {
+fn analyse(nodes: &[NodeState<'_>], clients: TestConnections<'_>) -> HangEvidence {
     let functions = RemoteFunctionPaths {
         remote: Vec::new(),
         in_flight: Vec::new(),
         closures: Vec::new(),
     };
-    Findings::of(nodes, clients, &functions).hang
+    Findings::analyse(nodes, clients, &functions).hang
 }
 
 /// Analyses these nodes while the test waits for a reply from the first one. Each connection is
@@ -125,7 +127,7 @@ fn found(nodes: &[&[Actor]], connections: &[(u16, usize, usize)]) -> HangEvidenc
             .insert(port.into(), connected(client_end));
         sockets[server]
             .open
-            .insert(port.into(), connected(client_end.other()));
+            .insert(port.into(), connected(client_end.other_end()));
     }
 
     let ids: Vec<_> = (0..nodes.len())
@@ -141,10 +143,10 @@ fn found(nodes: &[&[Actor]], connections: &[(u16, usize, usize)]) -> HangEvidenc
 
     let sent_at = Instant::now();
     let failed_at = sent_at + Duration::from_secs(3);
-    let clients = Clients {
+    let clients = TestConnections {
         connections: &[unanswered_connection(TEST, sent_at, failed_at)],
         framings: &vec![Framing::Plain; nodes.len()],
-        period: &period(None, failed_at),
+        period: &period_before_failure(None, failed_at),
         read_at: failed_at,
     };
     analyse(&states, clients)
@@ -270,7 +272,7 @@ fn a_request_of_http2_leads_to_the_handler_of_its_stream() {
     };
     let stream = |id| Resource::Stream(9, id);
     let connection = Actor {
-        holds: vec![Holding::Multiplexer(9), Holding::Sure(socket(101))],
+        holds: vec![Holding::Multiplexer(9), Holding::Certain(socket(101))],
         ..Actor::default()
     };
     let waits = [Wait {
@@ -389,10 +391,10 @@ fn a_request_that_the_test_has_given_up_comes_first() {
         connections.push(unanswered_connection(port, sent_at, last_seen_at));
     }
 
-    let clients = Clients {
+    let clients = TestConnections {
         connections: &connections,
         framings: &[Framing::Plain],
-        period: &period(None, failed_at),
+        period: &period_before_failure(None, failed_at),
         read_at,
     };
     let node = NodeState {

@@ -1,7 +1,7 @@
 use super::*;
 use crate::facts::line::LineKind;
 
-use Source::{AnyTest, FailedPeer, SetUp, Test};
+use LogSource::{AnyTest, FailedPeer, SetUp, Test};
 
 /// The time in milliseconds, the node and the text of each line.
 type Lines<'a> = [(u64, &'a str, &'a str)];
@@ -24,17 +24,17 @@ fn to_lines(lines: &Lines<'_>) -> Vec<Line> {
 /// ready, after 100 ms.
 fn listed(output: &Lines<'_>, exceptions: &Lines<'_>) -> LogFacts {
     let names = ["a", "b", "db", "shared", "api", "unready", "dead"];
-    let nodes = names.map(|name| Standing {
-        role: if name.len() == 1 { "kv" } else { name }.to_owned(),
+    let nodes = names.map(|name| NodeStatus {
+        program_key: if name.len() == 1 { "kv" } else { name }.to_owned(),
         is_shared: name == "shared",
         ready_at: Duration::from_millis(if name == "api" { 100 } else { 20 }),
         absence: (name == "dead").then(|| "down".to_owned()),
-        mishap: match name {
-            "unready" => Some(Mishap::FailedStart),
-            "dead" => Some(Mishap::Exit),
+        failure: match name {
+            "unready" => Some(NodeFailure::FailedStart),
+            "dead" => Some(NodeFailure::Exit),
             _ => None,
         },
-        ..Standing::of(NodeId::named(name))
+        ..NodeStatus::new(NodeId::named(name))
     });
     let sessions = Sessions {
         nodes: &nodes,
@@ -50,7 +50,7 @@ fn texts(facts: &LogFacts) -> Vec<&str> {
 }
 
 #[track_caller]
-fn assert_lists(output: &Lines<'_>, expected: &[(Source, &str)]) {
+fn assert_lists(output: &Lines<'_>, expected: &[(LogSource, &str)]) {
     let facts = listed(output, &[]);
     let shown: Vec<_> = facts
         .shown
@@ -182,7 +182,7 @@ fn known_messages_only_move_down() {
         (300, "a", "ERROR too long a header"),
     ];
     let mut facts = listed(&output, &[]);
-    let unauthorized = Shape::new(Level::Warning, "Unauthorized: /me");
+    let unauthorized = MessageShape::new(LogLevel::Warning, "Unauthorized: /me");
     facts.mark_known(|shape| shape == unauthorized);
     assert_eq!(
         texts(&facts),
@@ -200,7 +200,7 @@ fn only_many_variants_are_one_message_which_is_known_if_all_of_them_are() {
     assert_eq!(listed(&output[..5], &[]).shown.len(), 5);
 
     let mut facts = listed(&output, &[]);
-    let new = Shape::new(Level::Error, "the table k does not exist");
+    let new = MessageShape::new(LogLevel::Error, "the table k does not exist");
     facts.mark_known(|shape| shape != new);
     assert!(matches!(&facts.shown[..], [only] if !only.is_known));
 }
