@@ -140,9 +140,10 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// - No fault begins once the run has taken its `duration`, or 5 s if that is more. About one round
 ///   in 16 has four times the `duration`, within half of the `timetrap`.
 ///
-/// The campaign warns of a fault only if it had no effect in any round, and of a role only if no
-/// round found it. A later round does not fail if its history is vacuous or undecided, or if it is
-/// a long round and exceeds the `timetrap`. That is only a warning, even in strict mode.
+/// A warning about a fault or a role counts only if no round has made up for it, for example by
+/// tearing a write or by finding the role. A later round does not fail if its history is vacuous or
+/// undecided, or if it is a long round and exceeds the `timetrap`. That is only a warning, even in
+/// strict mode.
 ///
 /// A failed round is not retried. The first round with each first cause is reported with its
 /// bundle, for up to 20 causes. The campaign then uses all of its node slots to shrink that

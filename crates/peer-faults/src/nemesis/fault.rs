@@ -374,7 +374,7 @@ impl Fault {
     /// `pause`, `slow` or `skip_clock`.
     ///
     /// With a seed that this release has not chosen, such as 7, the fault has a random delay of up
-    /// to 50 ms, and so does not hold the sync. To hold the sync with any seed, add
+    /// to 50 ms, and so seldom holds the sync. To hold the sync with any seed, add
     /// `.after(Duration::ZERO..Duration::ZERO)`.
     pub fn when_synced(self, pattern: impl Into<String>) -> Self {
         Self {
