@@ -359,8 +359,8 @@ pub(super) fn is_owning_pointer(ty: &Type) -> bool {
         return true;
     }
 
-    // A shared reference or an `Arc` is followed only to a socket, which the read and write halves
-    // of a connection share, and to the future of a remote function.
+    // A shared reference or an `Arc` is followed only to the future of a remote function, and to
+    // what the read and write halves of a connection share: a socket, or the state of `io::split`.
     let pointee_name = ty
         .name
         .trim_start_matches('&')
