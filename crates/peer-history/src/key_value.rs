@@ -42,7 +42,8 @@ const CACHED_APPEND_BYTES: usize = size_of::<[usize; 4]>();
 /// # async fn append(key: &str, value: &str) -> std::io::Result<()> { Ok(()) }
 /// let history = History::<KeyValue>::new();
 /// let workload = history.clients(5, async |client| {
-///     let (key, value) = (client.key(), format!("[{}]", client.unique()));
+///     let key = client.key();
+///     let value = format!("[{}]", client.unique());
 ///     client.append(&key, &value, append(&key, &value)).await;
 ///     client.get(&key, get(&key)).await;
 /// });

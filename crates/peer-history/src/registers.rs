@@ -40,7 +40,8 @@ use super::search::{ActionId, StateId, StateMachine};
 /// # async fn swap(key: &str, old: Option<u64>, new: u64) -> std::io::Result<bool> { Ok(true) }
 /// let history = History::<Registers<u64>>::new();
 /// let workload = history.clients(5, async |client| {
-///     let (key, new) = (client.key(), client.unique());
+///     let key = client.key();
+///     let new = client.unique();
 ///     if let Some(old) = client.read(&key, get(&key)).await {
 ///         client
 ///             .compare_and_set(&key, old, new, swap(&key, old, new))

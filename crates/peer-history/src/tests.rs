@@ -517,7 +517,8 @@ fn rows(history: &[Op<KeyValue>]) -> Vec<OperationSpan> {
 
 #[test]
 fn a_long_reply_is_shortened_around_its_first_difference() {
-    let (start, end) = ("a".repeat(80), "z".repeat(80));
+    let start = "a".repeat(80);
+    let end = "z".repeat(80);
     let read = |middle: &str| (Get, Ok(Some(format!("{start}{middle}{end}"))));
     let appends = [&start, "<1>", "<2>", &end].map(|value| (Append(value.to_owned()), Ok(None)));
     let rows = rows(&sequence(

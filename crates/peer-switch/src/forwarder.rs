@@ -1,7 +1,7 @@
 //! Applies a network's fault rules to its frames. This module does no I/O, and the caller passes in
 //! the current time.
 //!
-//! The forwarder combines the effects of all rules that match a frame. The [`Link`] from the sender
+//! The forwarder combines the effects of all rules that match a frame. The `Link` from the sender
 //! to the receiver then decides how many copies arrive, and when. A frame that arrives later waits
 //! here until the caller releases it. With a delay of 20 ms, and a cut from 25 ms on:
 //!

@@ -105,7 +105,7 @@ pub(crate) fn receive<M: DeserializeOwned>(mut socket: &UnixStream) -> io::Resul
     socket.read_exact(&mut length)?;
     let length = usize::from_ne_bytes(length);
 
-    // The buffer grows with the bytes that arrive, so a wrong length allocates nothing.
+    // The buffer grows with the bytes that arrive, so a wrong length cannot exhaust the memory.
     let mut bytes = Vec::new();
     socket.take(length as u64).read_to_end(&mut bytes)?;
     postcard::from_bytes(&bytes).map_err(io::Error::other)

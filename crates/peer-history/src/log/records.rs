@@ -1,8 +1,8 @@
 //! Compares what the replies say about the records of one log.
 //!
 //! The check needs no search, because the offsets reveal the order of the records. Each
-//! acknowledged offset and each returned record is a [`Sighting`]. The first sighting of each offset
-//! goes into a table, which all appends and replies must then agree with.
+//! acknowledged offset and each returned record is a [`Sighting`]. The first sighting of each
+//! offset goes into a table, which all appends and replies must then agree with.
 //!
 //! ```text
 //! append a → offset 1            the table has a at 1
