@@ -5,8 +5,10 @@
 //! allocates nor takes a lock, so it stays safe in a signal handler and after `fork`.
 //!
 //! If the address belongs to a test network, the wrapper moves the socket there. On a thread with a
-//! seccomp filter, it then makes the system call itself, because the C library could not pass the
-//! tag that exempts the call from our filter.
+//! seccomp filter, a wrapper makes the system call itself, whatever the address, because the C
+//! library could not pass the tag that exempts the call from our filter. It still calls the
+//! original function if that belongs to a preloaded library, or if the filter must move the socket
+//! of a forked child.
 
 use std::ffi::{CStr, c_int, c_long, c_uint, c_void};
 use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
