@@ -15,12 +15,12 @@ use std::io::{self, BufRead, BufReader};
 use std::os::fd::{AsRawFd, RawFd};
 use std::thread;
 
+use peer_base::os::copy_descriptor;
 use peer_base::os::open_files;
 use peer_base::os::procfs::ProcDir;
 use rustix::io::{dup2, fcntl_dupfd_cloexec};
 use socket2::Socket;
 
-use super::passing::copy_descriptor;
 use super::status::check_status;
 
 #[derive(Clone, Copy)]

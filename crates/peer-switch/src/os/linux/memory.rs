@@ -1,12 +1,11 @@
 //! Reads the memory of threads that the filter has suspended.
 
 use std::collections::BTreeMap;
-use std::ffi::c_void;
 use std::fs::File;
-use std::io;
 use std::os::unix::fs::FileExt;
 
 use peer_base::os::procfs::ProcDir;
+use peer_base::os::read_memory;
 
 use super::descriptors::DescriptorTable;
 
@@ -44,34 +43,12 @@ impl MemoryReader {
 
     /// Fills `bytes` from the memory of the thread `tid`.
     pub(super) fn read(&self, tid: u32, pointer: u64, bytes: &mut [u8]) -> ReadOutcome {
-        let local = libc::iovec {
-            iov_base: bytes.as_mut_ptr().cast(),
-            iov_len: bytes.len(),
-        };
-        let remote = libc::iovec {
-            iov_base: pointer as *mut c_void,
-            iov_len: bytes.len(),
-        };
-        // SAFETY: the kernel writes at most `bytes.len()` bytes into `bytes`, and validates the
-        // remote address.
-        let length = unsafe {
-            libc::process_vm_readv(
-                tid as libc::pid_t,
-                &raw const local,
-                1,
-                &raw const remote,
-                1,
-                0,
-            )
-        };
-
-        if usize::try_from(length) == Ok(bytes.len()) {
-            return ReadOutcome::Filled;
+        match read_memory(tid, pointer, bytes) {
+            Ok(length) if length == bytes.len() => ReadOutcome::Filled,
+            Ok(_) => ReadOutcome::InvalidAddress,
+            Err(error) if error.raw_os_error() == Some(libc::EFAULT) => ReadOutcome::InvalidAddress,
+            Err(_) => self.read_through_proc(tid, pointer, bytes),
         }
-        if length >= 0 || io::Error::last_os_error().raw_os_error() == Some(libc::EFAULT) {
-            return ReadOutcome::InvalidAddress;
-        }
-        self.read_through_proc(tid, pointer, bytes)
     }
 
     /// Reads the memory of a thread for which `process_vm_readv` is denied.

@@ -1,29 +1,15 @@
-//! Passes descriptors to the origin: from the switch of a test network, and from the test's child
-//! processes.
+//! Passes sockets from the switch of a test network to the origin, over a Unix socket.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
-use std::os::fd::{AsFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 
-use rustix::io::{Errno, retry_on_intr};
+use rustix::io::retry_on_intr;
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer,
     SendAncillaryMessage, SendFlags,
 };
-use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
-
-/// Copies the descriptor `fd` of a process that this process may trace.
-pub(super) fn copy_descriptor(pid: u32, fd: RawFd) -> io::Result<OwnedFd> {
-    if fd < 0 {
-        return Err(Errno::BADF.into());
-    }
-    let process = pidfd_open(
-        Pid::from_raw(pid as i32).ok_or(Errno::SRCH)?,
-        PidfdFlags::empty(),
-    )?;
-    Ok(pidfd_getfd(process, fd, PidfdGetfdFlags::empty())?)
-}
 
 /// Sends the descriptor `socket` over the Unix socket `channel`, attached to a single data byte.
 pub(crate) fn send_socket(channel: &UnixStream, socket: &OwnedFd) -> io::Result<()> {

@@ -16,12 +16,12 @@ use std::collections::VecDeque;
 use std::io;
 use std::os::fd::{AsRawFd, RawFd};
 
+use peer_base::os::copy_descriptor;
 use peer_seccomp::{Listener, Notification};
 use socket2::Socket;
 
 use super::descriptors::DescriptorTable;
 use super::epoll::{self, Registration};
-use super::passing::copy_descriptor;
 use super::redirect::Route;
 use super::references::{KnownEpolls, ReferenceSearch};
 
