@@ -5,7 +5,7 @@ use std::sync::Arc;
 use peer_base::text::sanitize;
 use peer_base::util::threads;
 use peer_harness::outcome::AttemptOutcome;
-use peer_history::{Checked, Verdict};
+use peer_history::{CheckResult, Verdict};
 use peer_report::problem::Problem;
 use peer_report::report::{Attempt, InvalidHistory};
 use peer_runtime::scope::BundleAttachment;
@@ -75,7 +75,7 @@ fn check_if_unchecked(attempt: &mut Attempt, name: &str, history: &Arc<dyn AnyHi
 }
 
 /// Adds what the check could not cover, and the violation that it has found.
-fn add_result_of_check(attempt: &mut Attempt, checked: Checked) {
+fn add_result_of_check(attempt: &mut Attempt, checked: CheckResult) {
     for gap in &checked.coverage_gaps {
         attempt.comments.push(gap.to_string());
     }

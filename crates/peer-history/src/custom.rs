@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use super::checker::{Budget, Checker, Clue, Finding, Op};
 use super::explain::{self, Explanation};
 use super::operation::Operation;
-use super::verdict::Checked;
+use super::verdict::CheckResult;
 
 /// The maximum number of operations that a counterexample shows.
 const MAX_SHOWN_NOTES: usize = 50;
@@ -139,9 +139,9 @@ pub fn decide_with<C: Checker>(
     operations: &[Op<C>],
     result: Result<(), Counterexample>,
     offset: Duration,
-) -> Checked {
+) -> CheckResult {
     let Err(Counterexample { message, notes }) = result else {
-        return Checked::valid_unless_vacuous::<C>(operations, Vec::new());
+        return CheckResult::valid_unless_vacuous::<C>(operations, Vec::new());
     };
 
     let mut clues = Vec::new();
@@ -171,5 +171,5 @@ pub fn decide_with<C: Checker>(
         rows,
         cycle: Vec::new(),
     };
-    Checked::invalid(Explanation { text, violation })
+    CheckResult::invalid(Explanation { text, violation })
 }

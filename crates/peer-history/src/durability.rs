@@ -306,7 +306,7 @@ pub(super) fn undecided_without_read<C: Checker>(
         Some(read) => format!(
             "{problem}\nthe last attempt, by client {}: {}",
             read.client,
-            explain::in_full::<C>(read)
+            explain::describe_in_full::<C>(read)
         ),
         None => {
             format!("{problem}; `read` it in `history.finally(..)` when the workload has ended")

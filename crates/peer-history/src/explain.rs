@@ -166,7 +166,7 @@ fn operation_row<C: Checker>(
 }
 
 /// Formats the request with its reply or error, without shortening.
-pub fn in_full<C: Checker>(operation: &Op<C>) -> String {
+pub fn describe_in_full<C: Checker>(operation: &Op<C>) -> String {
     describe::<C>(operation) + &describe_error(&operation.outcome)
 }
 
@@ -222,7 +222,7 @@ fn shorten(text: &str, difference: Option<usize>) -> String {
 }
 
 /// Formats the start and end times of an operation in seconds, padded to line up in a table.
-pub fn times(begin: Duration, end: Duration) -> String {
+pub fn format_times(begin: Duration, end: Duration) -> String {
     format!(
         "{:>8.4}s to {:>7.4}s",
         begin.as_secs_f64(),
@@ -248,7 +248,7 @@ fn format_row(row: &OperationSpan, text_width: usize) -> String {
     } else {
         ' '
     };
-    let times = times(row.begin, row.end);
+    let times = format_times(row.begin, row.end);
     let label = match &row.label {
         Some(label) => format!("{label}: "),
         None => String::new(),

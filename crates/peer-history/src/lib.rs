@@ -40,7 +40,7 @@ mod verdict;
 
 pub use checker::{Checker, Op};
 pub use custom::{Counterexample, Custom, decide_with};
-pub use explain::{in_full, times};
+pub use explain::{describe_in_full, format_times};
 pub use key_value::{KeyValue, KeyValueInput};
 pub use lists::{Isolation, Lists, Step};
 pub use log::{Log, LogInput, LogOutput};
@@ -49,4 +49,4 @@ pub use operation::{Operation, Outcome};
 pub use periods::periods;
 pub use registers::{RegisterInput, RegisterOutput, Registers};
 pub use set::{Set, SetInput};
-pub use verdict::{Checked, Limits, Verdict, decide};
+pub use verdict::{CheckResult, Limits, Verdict, decide};

@@ -11,8 +11,8 @@ use super::RegisterInput::{CompareAndSet, Read, Write};
 use super::RegisterOutput::{Done, Empty, Mismatch, Value};
 use super::checker::CoverageGap;
 use super::{
-    Checked, Checker, KeyValue, Limits, Model, Op, Operation, Outcome, RegisterOutput, Registers,
-    Set, SetInput, Verdict, decide, file, periods,
+    CheckResult, Checker, KeyValue, Limits, Model, Op, Operation, Outcome, RegisterOutput,
+    Registers, Set, SetInput, Verdict, decide, file, periods,
 };
 
 type Numbers = Registers<u8>;
@@ -61,7 +61,7 @@ pub(crate) fn failed<O>() -> Outcome<O> {
     Fail("refused".to_owned())
 }
 
-pub(crate) fn check<C: Checker>(history: &[Op<C>]) -> Checked {
+pub(crate) fn check<C: Checker>(history: &[Op<C>]) -> CheckResult {
     decide::<C>(history, C::Rules::default(), AMPLE, Duration::ZERO)
 }
 
@@ -73,7 +73,7 @@ fn verdict<C: Checker>(history: &[Op<C>]) -> Verdict {
 /// on other verdicts.
 #[track_caller]
 fn wrong<C: Checker>(history: &[Op<C>]) -> Option<usize> {
-    let Checked {
+    let CheckResult {
         verdict, violation, ..
     } = check::<C>(history);
     let rows = violation.unwrap_or_default().rows;
@@ -90,7 +90,7 @@ fn wrong<C: Checker>(history: &[Op<C>]) -> Option<usize> {
 
 /// Returns the clients of the operations in the counterexample, which is empty unless the history
 /// is invalid.
-pub(crate) fn involved(checked: Checked) -> Vec<usize> {
+pub(crate) fn involved(checked: CheckResult) -> Vec<usize> {
     checked
         .violation
         .unwrap_or_default()
@@ -244,7 +244,7 @@ fn a_history_without_an_acknowledged_change_is_vacuous() {
 
 /// Returns the lines of the explanation of an invalid history, without times and padding.
 #[track_caller]
-pub(crate) fn explanation(checked: Checked) -> Vec<String> {
+pub(crate) fn explanation(checked: CheckResult) -> Vec<String> {
     let Verdict::Invalid(why) = checked.verdict else {
         panic!("{:?}", checked.verdict)
     };

@@ -46,7 +46,7 @@ fn too_few_successes<C: Checker>(operations: &[&Op<C>], noun: &str) -> Option<St
         .find(|operation| !operation.is_ok())?;
     Some(format!(
         "the history proves nothing: {successes} of {count} {noun} succeeded\nfor example: {}",
-        explain::in_full::<C>(example)
+        explain::describe_in_full::<C>(example)
     ))
 }
 
@@ -98,7 +98,7 @@ fn no_acknowledged_change<C: Checker>(operations: &[Op<C>]) -> Option<String> {
         .iter()
         .find(|operation| C::changes(&operation.input, None));
     if let Some(attempt) = attempt {
-        reason += &format!("\nfor example: {}", explain::in_full::<C>(attempt));
+        reason += &format!("\nfor example: {}", explain::describe_in_full::<C>(attempt));
     }
     Some(reason)
 }

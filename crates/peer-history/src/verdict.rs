@@ -68,7 +68,7 @@ pub struct Limits {
 
 /// A verdict with its details.
 #[derive(Clone, Debug)]
-pub struct Checked {
+pub struct CheckResult {
     /// The result.
     pub verdict: Verdict,
     /// The evidence for the verdict `Invalid`.
@@ -77,7 +77,7 @@ pub struct Checked {
     pub coverage_gaps: Vec<CoverageGap>,
 }
 
-impl Checked {
+impl CheckResult {
     pub(super) fn invalid(explanation: Explanation) -> Self {
         Self {
             verdict: Verdict::Invalid(explanation.text),
@@ -135,7 +135,7 @@ pub fn decide<C: Checker>(
     rules: C::Rules,
     limits: Limits,
     offset: Duration,
-) -> Checked {
+) -> CheckResult {
     let deadline = Deadline::after(limits.time);
     let mut turns = first_turns::<C>(operations);
     let mut first_undecided = None;
@@ -168,20 +168,22 @@ pub fn decide<C: Checker>(
             }
             Finding::Anomalous(anomaly) => {
                 let explanation = explain::explain_anomaly::<C>(&turn.operations, anomaly, offset);
-                return Checked::invalid(explanation);
+                return CheckResult::invalid(explanation);
             }
             Finding::Invalid { problem, clues } => {
                 let headline = format!("{} {problem}", turn.subject());
                 let explanation =
                     explain::explain_wrong_reply::<C>(&turn.operations, headline, &clues, offset);
-                return Checked::invalid(explanation);
+                return CheckResult::invalid(explanation);
             }
         }
     }
 
     match first_undecided {
-        Some(reason) => Checked::undecided(reason),
-        None => Checked::valid_unless_vacuous::<C>(operations, one_gap_per_client(coverage_gaps)),
+        Some(reason) => CheckResult::undecided(reason),
+        None => {
+            CheckResult::valid_unless_vacuous::<C>(operations, one_gap_per_client(coverage_gaps))
+        }
     }
 }
 

@@ -142,7 +142,7 @@ impl Forwarder {
 
     /// Processes a frame that the member `from` has sent.
     pub fn receive(&mut self, from: u8, frame: &[u8], now: Instant, transmit: Transmit<'_>) {
-        let Some(headers) = Headers::of(frame) else {
+        let Some(headers) = Headers::parse(frame) else {
             return;
         };
         let headers = self.first_fragments.complete_ports(headers);
@@ -378,7 +378,7 @@ impl Forwarder {
 
     /// Begins to reset the `local` end of a TCP connection, by sending `probe`, one of the
     /// [`PROBES`]. If the member answers, [`receive`](Self::receive) sends the RST.
-    pub fn reset(
+    pub fn begin_reset(
         &mut self,
         member: u8,
         local: SocketAddrV4,
@@ -427,7 +427,7 @@ impl Forwarder {
         segment: Segment,
         transmit: Transmit<'_>,
     ) {
-        let frame = frame::segment(end.remote, end.local, segment);
+        let frame = frame::build_segment(end.remote, end.local, segment);
         // It is harmless if the member's buffer has no room for this frame, because
         // `answer_if_reset` answers the connection's next segment with a RST.
         transmit(member, &frame);

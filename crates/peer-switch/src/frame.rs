@@ -87,7 +87,7 @@ impl TcpKind {
 
 impl Headers {
     /// Parses a frame. Returns `None` if its IPv4, TCP or UDP header is invalid.
-    pub fn of(frame: &[u8]) -> Option<Self> {
+    pub fn parse(frame: &[u8]) -> Option<Self> {
         let packet = frame.get(PACKET_OFFSET..)?;
         let ip = Ipv4HeaderSlice::from_slice(packet).ok()?;
         let mut headers = Self {
@@ -175,7 +175,7 @@ pub enum Segment {
 }
 
 /// Builds the frame of a TCP segment without data.
-pub fn segment(from: SocketAddrV4, to: SocketAddrV4, kind: Segment) -> Vec<u8> {
+pub fn build_segment(from: SocketAddrV4, to: SocketAddrV4, kind: Segment) -> Vec<u8> {
     let ethernet = PacketBuilder::ethernet2(MAC, MAC);
     let ip = ethernet.ipv4(from.ip().octets(), to.ip().octets(), TIME_TO_LIVE);
 

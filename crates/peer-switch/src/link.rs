@@ -52,7 +52,7 @@ impl LinkConditions {
     /// Adds the effect of the rule `number`. For each property that the rule sets, its value
     /// replaces the earlier one, and the frame moves to the queue of this rule.
     pub(crate) fn add_newer_rule(&mut self, number: u64, effect: &Effect) {
-        self.effect = self.effect.and(*effect);
+        self.effect = self.effect.combined_with(*effect);
         if effect.rate.is_some() {
             self.rate_rule = number;
         }

@@ -20,7 +20,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use crate::os;
 use crate::protocol::{self, Request, Setup, SocketArguments};
 use crate::rule::MemberSet;
-use crate::subnet::{NODES, Subnet, TEST_MEMBER};
+use crate::subnet::{NODE_MEMBERS, Subnet, TEST_MEMBER};
 
 /// How long a switch may take to answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -57,7 +57,7 @@ struct Addresses {
 
 /// Calls `run` in the blocking thread pool. Use this for code that waits for the switch, which
 /// would otherwise stall an async runtime. `run` finishes even if the future is dropped.
-pub async fn unblocked<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
+pub async fn run_blocking<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
     io_thread::handle()
         .spawn_blocking(run)
         .await
@@ -86,18 +86,18 @@ impl Network {
     }
 
     /// Returns the network with this id and address, or `None` if that network has ended.
-    pub fn of(id: u32, ip: Ipv4Addr) -> Option<Arc<Self>> {
+    pub fn find(id: u32, ip: Ipv4Addr) -> Option<Arc<Self>> {
         let network = NETWORKS.lock().get(&Subnet::containing(ip)?)?.upgrade();
         network.filter(|network| network.setup.id == id)
     }
 
     /// Reserves a free member number, round-robin. Returns `None` if all member numbers are
     /// reserved.
-    pub fn reserve(&self) -> Option<u8> {
+    pub fn reserve_member(&self) -> Option<u8> {
         let mut addresses = self.addresses.lock();
-        let after_latest = addresses.latest + 1..NODES.end;
+        let after_latest = addresses.latest + 1..NODE_MEMBERS.end;
         let member = after_latest
-            .chain(NODES)
+            .chain(NODE_MEMBERS)
             .find(|member| !addresses.reserved.contains_key(member))?;
 
         addresses.reserved.insert(member, BTreeSet::new());
@@ -106,7 +106,7 @@ impl Network {
     }
 
     /// Frees member numbers that [`reserve`](Self::reserve) has returned.
-    pub fn give_back(&self, members: &MemberSet) {
+    pub fn release_members(&self, members: &MemberSet) {
         self.addresses
             .lock()
             .reserved
@@ -114,7 +114,7 @@ impl Network {
     }
 
     /// Returns the names of the peers on these members.
-    pub fn peers(&self, members: &MemberSet) -> Vec<String> {
+    pub fn peer_names(&self, members: &MemberSet) -> Vec<String> {
         let addresses = self.addresses.lock();
         members
             .iter()
@@ -128,7 +128,7 @@ impl Network {
     ///
     /// This also creates the namespaces of all other reserved members. A connection to a member
     /// whose peer has not started yet is then refused immediately.
-    pub fn namespaces(&self, member: u8, name: Option<String>) -> io::Result<Vec<String>> {
+    pub fn namespace_paths(&self, member: u8, name: Option<String>) -> io::Result<Vec<String>> {
         let mut addresses = self.addresses.lock();
         let peer_names = addresses.reserved.entry(member).or_default();
         if let Some(name) = name {
@@ -136,7 +136,7 @@ impl Network {
         }
         let highest = addresses
             .reserved
-            .range(NODES)
+            .range(NODE_MEMBERS)
             .next_back()
             .map_or(0, |(member, _)| *member);
         drop(addresses);
@@ -162,7 +162,7 @@ impl Network {
             kind: Type::STREAM.into(),
             protocol: 0,
         };
-        let socket = unblocked(move || self.create_socket(member, arguments)).await?;
+        let socket = run_blocking(move || self.create_socket(member, arguments)).await?;
 
         let socket = std::net::TcpStream::from(socket);
         socket.set_nonblocking(true)?;
@@ -262,7 +262,7 @@ fn has_had_network() -> bool {
 /// Creates a socket for the test's own code, in the network that has the address `ip`.
 fn create_client_socket(ip: Ipv4Addr, arguments: SocketArguments) -> io::Result<OwnedFd> {
     let network = network_id_of(ip)
-        .and_then(|id| Network::of(id, ip))
+        .and_then(|id| Network::find(id, ip))
         .ok_or(Errno::NETUNREACH)?;
     network.create_socket(TEST_MEMBER, arguments)
 }

@@ -24,7 +24,7 @@ use crate::rule::Rule;
 use crate::subnet::Subnet;
 
 /// The argument that makes a process a switch.
-pub const SWITCH: &str = "--peer-switch=1";
+pub const SWITCH_ARGUMENT: &str = "--peer-switch=1";
 
 /// The first message to a switch. The answer is an `Option<(bool, String)>`, which is `None` on
 /// success. On failure, the `bool` says whether the system refused to support a network, and the

@@ -111,7 +111,7 @@ impl Effect {
     }
 
     /// Combines two effects. If both set the same property, the value in `newer` wins.
-    pub fn and(self, newer: Self) -> Self {
+    pub fn combined_with(self, newer: Self) -> Self {
         Self {
             is_cut: self.is_cut || newer.is_cut,
             delay: newer.delay.or(self.delay),

@@ -14,9 +14,9 @@ use rustix::io::Errno;
 use crate::forwarder::{Forwarder, PROBES};
 use crate::frame::{self, ConnectionEnd, FrameSize};
 use crate::os::{self, Fabric};
-use crate::protocol::{self, Request, SWITCH, Setup, SocketArguments, Traffic};
+use crate::protocol::{self, Request, SWITCH_ARGUMENT, Setup, SocketArguments, Traffic};
 use crate::rule::{Direction, MemberSet, Rule};
-use crate::subnet::{NODES, Subnet, TEST_MEMBER, member_name};
+use crate::subnet::{NODE_MEMBERS, Subnet, TEST_MEMBER, member_name};
 
 /// How many frames of one member are read before the next member has its turn.
 const FRAMES_PER_TURN: usize = 32;
@@ -32,7 +32,7 @@ const MAX_POLL_TIMEOUT: Duration = Duration::from_millis(100);
 /// Turns this process into a switch if it was started as one. Its standard input is a socket to the
 /// origin.
 pub fn serve_if_asked(args: &[OsString]) {
-    if args.len() == 2 && args[1] == SWITCH {
+    if args.len() == 2 && args[1] == SWITCH_ARGUMENT {
         if let Err(error) = serve() {
             // Writing fails if the origin has exited.
             let _ = write!(io::stderr(), "{error}");
@@ -70,7 +70,7 @@ fn set_up(origin: &UnixStream) -> io::Result<Switch> {
 
 /// Returns the lines of `/etc/hosts` for all members that a network can have.
 fn hosts_entries(subnet: Subnet) -> String {
-    NODES
+    NODE_MEMBERS
         .chain([TEST_MEMBER])
         .map(|member| format!("{} {}\n", subnet.ip(member), member_name(member)))
         .collect()
@@ -302,7 +302,7 @@ impl Switch {
     /// Tries one probe after the other, until the forwarder has answered the member with a RST.
     fn reset_connection_end(&mut self, member: u8, end: ConnectionEnd) {
         for probe in PROBES {
-            self.forwarder.reset(
+            self.forwarder.begin_reset(
                 member,
                 end.local,
                 end.remote,

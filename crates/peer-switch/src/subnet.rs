@@ -8,7 +8,7 @@ pub use peer_base::util::network_member::{TEST_MEMBER, member_name};
 use serde::{Deserialize, Serialize};
 
 /// The range of member numbers that nodes can have.
-pub const NODES: Range<u8> = 1..TEST_MEMBER;
+pub const NODE_MEMBERS: Range<u8> = 1..TEST_MEMBER;
 
 /// The subnet `198.19.N.0/24`. RFC 2544 reserves these addresses for tests, so they cannot shadow a
 /// real host.

@@ -48,7 +48,7 @@ fn run_with_ports(
         };
 
         let mut transmit = |_, frame: &[u8]| {
-            arrived.push((Headers::of(frame).unwrap().source.port(), now - start));
+            arrived.push((Headers::parse(frame).unwrap().source.port(), now - start));
             true
         };
         forwarder.release(now, &mut transmit);
@@ -64,7 +64,7 @@ fn run_with_ports(
 fn numbered_frame(number: u16) -> Vec<u8> {
     let from = SocketAddrV4::new(SUBNET.ip(1), number);
     let to = SocketAddrV4::new(SUBNET.ip(2), number);
-    let mut frame = frame::segment(from, to, frame::Segment::Syn);
+    let mut frame = frame::build_segment(from, to, frame::Segment::Syn);
     frame.resize(PACKET_OFFSET + PACKET_BYTES, 0);
     frame
 }

@@ -6,7 +6,7 @@ use std::fmt::Display;
 use crate::protocol::{Setup, Traffic};
 
 /// The name of the bundle file that lists the traffic of all member pairs.
-pub const FILE: &str = "network.txt";
+pub const TRAFFIC_FILE: &str = "network.txt";
 
 /// The maximum number of member pairs in a report. It is enough for all pairs among five nodes and
 /// the test.
@@ -20,7 +20,12 @@ type NameOf<'a> = &'a dyn Fn(u8) -> String;
 
 /// Formats the traffic for the report of a scope. `owns_network` is false if the network belongs to
 /// an enclosing group, in which case the counts include the frames of the group's other tests.
-pub fn summary(traffic: &Traffic, setup: Setup, owns_network: bool, name_of: NameOf<'_>) -> String {
+pub fn format_summary(
+    traffic: &Traffic,
+    setup: Setup,
+    owns_network: bool,
+    name_of: NameOf<'_>,
+) -> String {
     let Setup { subnet, seed, .. } = setup;
     let since = if owns_network {
         ""
@@ -33,13 +38,13 @@ pub fn summary(traffic: &Traffic, setup: Setup, owns_network: bool, name_of: Nam
     }
     format!(
         "frames in the network {subnet}{since} (PEER_SEED={seed}):\n{}",
-        table(traffic, MAX_REPORTED_PAIRS, name_of).trim_end()
+        format_table(traffic, MAX_REPORTED_PAIRS, name_of).trim_end()
     )
 }
 
 /// Formats a table of up to `max_pairs` member pairs. If there are more, pairs that have lost
 /// frames are preferred.
-pub fn table(traffic: &Traffic, max_pairs: usize, name_of: NameOf<'_>) -> String {
+pub fn format_table(traffic: &Traffic, max_pairs: usize, name_of: NameOf<'_>) -> String {
     let width = name_width(traffic, name_of);
     let row = |from: &str, to: &str, [passed, dropped, overload]: [&dyn Display; 3]| {
         format!("  {from:<width$} {to:<width$} {passed:>9} {dropped:>9} {overload:>9}\n")
@@ -65,7 +70,7 @@ pub fn table(traffic: &Traffic, max_pairs: usize, name_of: NameOf<'_>) -> String
 
     let pair_count = traffic.pairs.len();
     if pair_count > max_pairs {
-        text += &format!("  {FILE} in the bundle has all {pair_count} pairs\n");
+        text += &format!("  {TRAFFIC_FILE} in the bundle has all {pair_count} pairs\n");
     }
     text
 }

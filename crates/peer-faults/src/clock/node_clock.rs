@@ -166,7 +166,7 @@ impl NodeClock {
     /// Returns the test network of the node, if it has one.
     pub(super) fn network(&self) -> Option<Arc<Network>> {
         let endpoint = self.endpoint?;
-        Network::of(endpoint.network, endpoint.ip)
+        Network::find(endpoint.network, endpoint.ip)
     }
 
     /// Names the shared servers of the test that has skipped, because no time passes for them.

@@ -13,17 +13,17 @@ pub fn packets(frame: &[u8]) -> bool {
     let mut forwarder = forwarder_with_faults();
     let mut transmit = |member, sent: &[u8]| {
         // Member 1 may get frames that the switch has made, which must be well-formed.
-        assert!((member == 1 && Headers::of(sent).is_some()) || (member == 2 && sent == frame));
+        assert!((member == 1 && Headers::parse(sent).is_some()) || (member == 2 && sent == frame));
         true
     };
 
     forwarder.receive(1, frame, Instant::now(), &mut transmit);
-    let Some(headers) = Headers::of(frame) else {
+    let Some(headers) = Headers::parse(frame) else {
         return false;
     };
 
     // Reset the connection of the frame, send it again, and deliver all delayed frames.
-    forwarder.reset(
+    forwarder.begin_reset(
         1,
         headers.source,
         headers.destination,
@@ -64,9 +64,9 @@ fn forwarder_with_faults() -> Forwarder {
 /// Returns TCP segments addressed to member 2, to member 3, and to the broadcast address.
 #[cfg(test)]
 pub(super) fn seeds() -> Vec<Vec<u8>> {
-    use peer_switch::frame::{Segment, segment};
+    use peer_switch::frame::{Segment, build_segment};
     let at = |member| std::net::SocketAddrV4::new(Subnet(1).ip(member), 80);
     [2, 3, 255]
-        .map(|to| segment(at(1), at(to), Segment::Syn))
+        .map(|to| build_segment(at(1), at(to), Segment::Syn))
         .into()
 }

@@ -258,7 +258,10 @@ impl ReadAttempts<'_> {
             .rfind(|operation| operation.is_error())
             .or_else(|| attempts().next_back());
         let why = match last_attempt {
-            Some(attempt) => format!("the last attempt: {}", peer_history::in_full::<C>(attempt)),
+            Some(attempt) => format!(
+                "the last attempt: {}",
+                peer_history::describe_in_full::<C>(attempt)
+            ),
             None => "it recorded no read of that key".to_owned(),
         };
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
-use peer_history::{Checked, Checker, Limits, Op, Operation, Outcome};
+use peer_history::{CheckResult, Checker, Limits, Op, Operation, Outcome};
 use peer_node::diag::error::Error;
 use peer_runtime::verdicts::incidents::Incidents;
 use peer_runtime::verdicts::observation::ErrorConsumers;
@@ -77,7 +77,7 @@ pub(super) struct OperationLog<C: Checker> {
     /// The limits that were set last. They apply to the checks that the test itself does not call.
     pub(super) limits: Limits,
     /// The result of the last check.
-    pub(super) checked: Option<Checked>,
+    pub(super) checked: Option<CheckResult>,
     /// The scope that owns the history. `None` on a thread without a scope, and for a loaded
     /// history.
     pub(super) owner: Option<HistoryOwner>,
@@ -217,7 +217,7 @@ impl<C: Checker> OperationLog<C> {
     }
 
     /// Stores the result of a check. Its warnings replace those of the previous check.
-    pub(super) fn end_check(&mut self, checked: Checked) {
+    pub(super) fn end_check(&mut self, checked: CheckResult) {
         for warning in self.warnings.coverage_gaps.drain(..) {
             warning.withdraw();
         }
@@ -254,7 +254,7 @@ impl<C: Checker> OperationLog<C> {
             let message = WarningMessage::SilentClient {
                 client,
                 what: what.to_owned(),
-                last: last_error.map(peer_history::in_full::<C>),
+                last: last_error.map(peer_history::describe_in_full::<C>),
             };
             let Some(warning) = self.raise_warning(message) else {
                 continue;

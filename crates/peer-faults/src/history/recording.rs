@@ -8,7 +8,7 @@ use peer_base::diag::history_evidence::WorkloadPeriod;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
 use peer_base::util::{io_thread, setting, threads};
-use peer_history::{Checked, Checker, Limits, Op, Verdict, file};
+use peer_history::{CheckResult, Checker, Limits, Op, Verdict, file};
 use tokio::sync::oneshot;
 
 use super::log::{ClientTiming, OperationLog};
@@ -62,7 +62,7 @@ pub(crate) trait AnyHistory: Send + Sync {
     fn check_late(&self) -> Option<String>;
 
     /// Returns the result of the last check.
-    fn checked(&self) -> Option<Checked>;
+    fn checked(&self) -> Option<CheckResult>;
 
     /// Encodes the history in the format of `History::save`.
     fn encode(&self) -> io::Result<Vec<u8>>;
@@ -153,7 +153,7 @@ impl<C: Checker> AnyHistory for Mutex<OperationLog<C>> {
             .operations
             .iter()
             .rfind(|operation| operation.is_error())
-            .map(peer_history::in_full::<C>)
+            .map(peer_history::describe_in_full::<C>)
     }
 
     fn set_client_timing(&self, manner: ClientTiming) {
@@ -201,7 +201,7 @@ impl<C: Checker> AnyHistory for Mutex<OperationLog<C>> {
         }
     }
 
-    fn checked(&self) -> Option<Checked> {
+    fn checked(&self) -> Option<CheckResult> {
         self.lock().checked.clone()
     }
 
@@ -226,7 +226,7 @@ impl<C: Checker> AnyHistory for Mutex<OperationLog<C>> {
 
 /// Formats an operation as a line of `history.txt`. `offset` is added to its times.
 fn format_line<C: Checker>(operation: &Op<C>, offset: Duration) -> String {
-    let times = peer_history::times(operation.begin + offset, operation.end + offset);
+    let times = peer_history::format_times(operation.begin + offset, operation.end + offset);
     let client = operation.client;
     // A transaction has no key of its own.
     let key = if C::SPANS_KEYS {
@@ -234,7 +234,7 @@ fn format_line<C: Checker>(operation: &Op<C>, offset: Duration) -> String {
     } else {
         format!("{:?}  ", operation.key)
     };
-    let description = peer_history::in_full::<C>(operation);
+    let description = peer_history::describe_in_full::<C>(operation);
     let phase = if operation.is_final { "  (final)" } else { "" };
 
     format!("{times}  client {client}  {key}{description}{phase}\n")

@@ -11,7 +11,7 @@ use peer_runtime::faults::network_session::ScopeNetworkSession;
 use peer_runtime::options::Endpoint;
 use peer_runtime::scope::{self, Scope};
 use peer_switch::rule::{Effect, MemberSet, Rule};
-use peer_switch::subnet::NODES;
+use peer_switch::subnet::NODE_MEMBERS;
 
 use super::endpoints::Endpoints;
 use super::fault::{self, NetFault, Operation, Overlap};
@@ -273,7 +273,11 @@ impl Net {
 
         // The other side has all other addresses of nodes, including those that are not yet in use.
         let isolated = fault::union(&sides);
-        sides.push(NODES.filter(|member| !isolated.contains(member)).collect());
+        sides.push(
+            NODE_MEMBERS
+                .filter(|member| !isolated.contains(member))
+                .collect(),
+        );
         operation.inject(cut_between(sides), text, isolated).await
     }
 

@@ -7,7 +7,7 @@ use peer_node::api::ip;
 use peer_node::diag::error::{DetailedKind, Error, FailedOperation};
 use peer_runtime::options::{Endpoint, EnvValue};
 use peer_runtime::process::client::SpawnRequest;
-use peer_switch::network::{Network, unblocked};
+use peer_switch::network::{Network, run_blocking};
 use tokio::net::TcpStream;
 
 const PROXY_VARIABLES: [&str; 6] = [
@@ -25,9 +25,9 @@ pub(crate) async fn enter_network(
     name: Option<String>,
     request: &mut SpawnRequest,
 ) -> Result<(), Error> {
-    let network = Network::of(endpoint.network, endpoint.ip)
+    let network = Network::find(endpoint.network, endpoint.ip)
         .ok_or_else(|| Error::option("network", endpoint, "its network has ended"))?;
-    let namespaces = unblocked(move || network.namespaces(endpoint.host(), name)).await;
+    let namespaces = run_blocking(move || network.namespace_paths(endpoint.host(), name)).await;
     request.namespaces = namespaces
         .map_err(|error| Error::new(DetailedKind::Io, FailedOperation::Start, error.to_string()))?;
 
@@ -50,6 +50,6 @@ pub(crate) async fn enter_network(
 /// Connects to `to` from `endpoint`. Call it on the I/O thread.
 pub(crate) async fn connect_from(endpoint: Endpoint, to: SocketAddr) -> io::Result<TcpStream> {
     let network =
-        Network::of(endpoint.network, endpoint.ip).ok_or(io::ErrorKind::NetworkUnreachable)?;
+        Network::find(endpoint.network, endpoint.ip).ok_or(io::ErrorKind::NetworkUnreachable)?;
     network.connect(endpoint.host(), to).await
 }

@@ -15,10 +15,10 @@ use peer_runtime::options::Endpoint;
 use peer_runtime::process::client::SupervisedProcess;
 use peer_runtime::verdicts::fault_band::FaultBand;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
-use peer_switch::network::{Network, unblocked};
+use peer_switch::network::{Network, run_blocking};
 use peer_switch::protocol::{Hits, Request, Traffic};
 use peer_switch::rule::{MemberSet, Rule};
-use peer_switch::subnet::{NODES, TEST_MEMBER, member_name};
+use peer_switch::subnet::{NODE_MEMBERS, TEST_MEMBER, member_name};
 use peer_switch::{forward, traffic};
 use tokio::task::AbortHandle;
 
@@ -99,7 +99,7 @@ impl NetworkSession {
             change(&session.network, &mut state)
                 .map_err(|error| Error::new(DetailedKind::Io, operation, error.to_string()))
         };
-        unblocked(run).await
+        run_blocking(run).await
     }
 
     /// Activates a rule, and returns its number. `on_begin` receives the `FaultBand`, the time span
@@ -115,7 +115,7 @@ impl NetworkSession {
     ) -> Result<u64, Error> {
         let inject = move |network: &Network, state: &mut SessionState| {
             let number = network.ask(&Request::Inject(rule))?;
-            let band = FaultBand::begin(&text, network.peers(&members));
+            let band = FaultBand::begin(&text, network.peer_names(&members));
             on_begin(&band);
             state.faults.insert(number, (text, band));
             Ok(number)
@@ -153,7 +153,7 @@ impl NetworkSession {
     ) -> Result<(usize, FaultBand), Error> {
         let reset = move |network: &Network, state: &mut SessionState| {
             let members: MemberSet = rule.sides.iter().flatten().copied().collect();
-            let band = FaultBand::begin(&text, network.peers(&members));
+            let band = FaultBand::begin(&text, network.peer_names(&members));
             let connections = network.ask(&Request::Reset(rule))?;
             band.end();
 
@@ -180,11 +180,14 @@ impl NetworkSession {
     fn add_details(&self, report: &mut NetworkReport, traffic: &Traffic) -> io::Result<()> {
         let owns_network = self.switch.is_some();
         let display_name = |member| self.display_name(member);
-        let summary = traffic::summary(traffic, self.network.setup, owns_network, &display_name);
+        let summary =
+            traffic::format_summary(traffic, self.network.setup, owns_network, &display_name);
         report.traffic = Some(summary);
 
-        let table = traffic::table(traffic, usize::MAX, &member_name);
-        report.files.push((traffic::FILE, table.into_bytes()));
+        let table = traffic::format_table(traffic, usize::MAX, &member_name);
+        report
+            .files
+            .push((traffic::TRAFFIC_FILE, table.into_bytes()));
 
         let capture = self.network.ask(&Request::Capture)?;
         report.files.push(("network.pcapng", capture));
@@ -208,8 +211,8 @@ impl ScopeNetworkSession for NetworkSession {
     }
 
     fn reserve_endpoint(&self) -> Result<Endpoint, Error> {
-        let Some(member) = self.network.reserve() else {
-            let what = format!("a network has at most {} addresses", NODES.len());
+        let Some(member) = self.network.reserve_member() else {
+            let what = format!("a network has at most {} addresses", NODE_MEMBERS.len());
             let hint = "let several peers share one address: pass the same endpoint to their \
                         option `network`";
             let error = Error::new(DetailedKind::BadOption, "reserving an address", what);
@@ -263,7 +266,8 @@ impl ScopeNetworkSession for NetworkSession {
         for task in state.forwards.drain(..) {
             io_thread::abort(&task);
         }
-        self.network.give_back(&std::mem::take(&mut state.members));
+        self.network
+            .release_members(&std::mem::take(&mut state.members));
 
         if let Some(switch) = &self.switch {
             self.network.end();

@@ -12,8 +12,8 @@ use peer_runtime::process::client::{
     self, OutputPipes, SpawnRequest, SpawnedProcess, StdinMode, SupervisedProcess,
 };
 use peer_runtime::process::launch;
-use peer_switch::network::{Network, redirect_process, unblocked};
-use peer_switch::protocol::SWITCH;
+use peer_switch::network::{Network, redirect_process, run_blocking};
+use peer_switch::protocol::SWITCH_ARGUMENT;
 
 use super::session::NetworkSession;
 use crate::seed;
@@ -50,7 +50,7 @@ pub(crate) async fn start_network(
 /// Starts this executable as a switch. Its standard input is the socket for its requests.
 async fn spawn_switch() -> Result<SpawnedProcess, Error> {
     let request = SpawnRequest {
-        args: vec![SWITCH.into()],
+        args: vec![SWITCH_ARGUMENT.into()],
         stdin: StdinMode::Socket,
         output: OutputPipes::Console,
         ..launch::peer_request(&ResolvedOptions::default())?
@@ -64,7 +64,7 @@ async fn spawn_switch() -> Result<SpawnedProcess, Error> {
 
 /// Sends the switch its first request, which makes it set up the network.
 async fn set_up(network: Arc<Network>) -> Result<(), Error> {
-    let reply = unblocked(move || network.ask(&network.setup)).await;
+    let reply = run_blocking(move || network.ask(&network.setup)).await;
     let failure: Option<(bool, String)> = reply.map_err(io_error)?;
     let Some((is_refused, problem)) = failure else {
         return Ok(());

@@ -9,7 +9,7 @@ use super::transaction::Transaction;
 use super::{Lists, Step};
 use crate::checker::CoverageGap;
 use crate::tests::{AMPLE, explanation, failed, sequence, unknown};
-use crate::{Checked, Limits, Outcome, Verdict, decide, file};
+use crate::{CheckResult, Limits, Outcome, Verdict, decide, file};
 
 pub(super) const LEVELS: [Isolation; 5] = [
     ReadCommitted,
@@ -56,7 +56,7 @@ fn parse_digits(text: &str) -> Vec<u64> {
     text.bytes().map(|digit| u64::from(digit - b'0')).collect()
 }
 
-pub(super) fn check(history: &[Transaction], isolation: Isolation) -> Checked {
+pub(super) fn check(history: &[Transaction], isolation: Isolation) -> CheckResult {
     let limits = Limits {
         bytes: usize::MAX,
         ..AMPLE
