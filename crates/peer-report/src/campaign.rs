@@ -252,17 +252,17 @@ impl Campaign {
     /// Counts the faults by their kind, their role and their event, in one line.
     pub fn coverage_line(&self) -> String {
         let kinds: Vec<String> = self
-            .count_faults_by(|meeting| &meeting.fault)
+            .count_faults_by(|coverage| &coverage.fault)
             .iter()
             .map(|(kind, count)| format!("{count} × {kind}"))
             .collect();
         let mut text = format!("its faults: {}", kinds.join(", "));
 
-        for (role, count) in self.count_faults_by(|meeting| &meeting.role) {
+        for (role, count) in self.count_faults_by(|coverage| &coverage.role) {
             let _ = write!(text, "; {count} hit `{role}`");
         }
 
-        let counts_by_event = self.count_faults_by(|meeting| &meeting.event);
+        let counts_by_event = self.count_faults_by(|coverage| &coverage.event);
         if !counts_by_event.is_empty() {
             let triggered: usize = counts_by_event.values().sum();
             let events = count_with_noun(counts_by_event.len(), "event");
@@ -274,10 +274,10 @@ impl Campaign {
     /// Returns the number of faults for each key that is not empty.
     fn count_faults_by(&self, key_of: fn(&FaultCoverage) -> &str) -> BTreeMap<&str, usize> {
         let mut counts = BTreeMap::new();
-        for meeting in &self.fault_coverage {
-            let key = key_of(meeting);
+        for coverage in &self.fault_coverage {
+            let key = key_of(coverage);
             if !key.is_empty() {
-                *counts.entry(key).or_default() += meeting.count;
+                *counts.entry(key).or_default() += coverage.count;
             }
         }
         counts

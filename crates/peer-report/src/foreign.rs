@@ -7,12 +7,12 @@
 pub mod backtraces;
 pub mod client_errors;
 pub mod fields;
+pub mod locations;
 pub mod log_excerpts;
 pub mod log_groups;
 pub mod log_lines;
 pub mod log_shapes;
 pub mod logged_panic;
-pub mod places;
 pub mod printed_panic;
 pub mod timestamps;
 pub mod titles;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::rank_failure::RankFailure;
 use crate::facts::leak::Leak;
 use crate::foreign::client_errors::mentions_timeout;
-use crate::foreign::places;
+use crate::foreign::locations;
 
 /// Why an attempt of a test or a hook did not pass.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -302,9 +302,9 @@ impl Problem {
         if let Some(location) = self.location() {
             locations.push(location.clone());
         }
-        locations.extend(places::find_all(self.message()));
+        locations.extend(locations::find_all(self.message()));
         if let Some(backtrace) = backtrace {
-            locations.extend(places::find_all(backtrace));
+            locations.extend(locations::find_all(backtrace));
         }
         locations
     }

@@ -1,5 +1,5 @@
-//! Renders reports as text. The entry point is [`result::Rendered`], whose module lists the parts
-//! of a report.
+//! Renders reports as text. The entry point is [`result::RenderedReport`], whose module lists the
+//! parts of a report.
 //!
 //! A report has two lengths. The *full* report has everything. The *brief* report is for the
 //! terminal, and leaves out what the bundle has. `shortened` lists the differences.

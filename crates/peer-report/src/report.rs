@@ -14,7 +14,7 @@ use peer_base::diag::location::Location;
 use peer_base::diag::stacks::NodeStacks;
 use serde::{Deserialize, Serialize};
 
-use super::foreign::places;
+use super::foreign::locations;
 use super::problem::Problem;
 use super::verdict::{ShouldPanic, TestVerdict};
 use crate::campaign::{SHRUNK_FILE, ShrunkSchedule};
@@ -52,12 +52,28 @@ pub struct Report {
     pub attempt: usize,
     /// The number of this round, from 1.
     pub round: u32,
-    /// The maximum number of rounds. It is 1 without `repeat`, and may be [`OF_CAMPAIGN`].
+    /// The maximum number of rounds. It is 1 without `repeat`, and may be [`CAMPAIGN_ROUNDS`].
     pub rounds: u32,
-    /// The path and the definition of each hook that the report names.
-    pub hooks: Vec<(String, Location)>,
+    /// The hooks that the report names.
+    pub hooks: Vec<HookDefinition>,
     /// The shell command that runs a failed test again.
     pub rerun: Option<String>,
+}
+
+/// Where a hook is defined.
+#[derive(Clone, Debug, Serialize)]
+pub struct HookDefinition {
+    /// The path of the hook's function.
+    pub path: String,
+    pub location: Location,
+}
+
+/// A hook that failed during the cleanup of an attempt that had already failed.
+#[derive(Clone, Debug, Serialize)]
+pub struct CleanupFailure {
+    /// The path of the hook's function.
+    pub hook: String,
+    pub problem: Problem,
 }
 
 /// What a report is about.
@@ -90,9 +106,8 @@ pub struct Attempt {
     pub evidence: Option<Evidence>,
     /// The histories that are invalid, although the attempt failed before it checked them.
     pub invalid_histories: Vec<InvalidHistory>,
-    /// Hooks that failed during the cleanup of an attempt that had already failed, each with its
-    /// problem.
-    pub cleanup_failures: Vec<(String, Problem)>,
+    /// The hooks that failed after the attempt had already failed.
+    pub cleanup_failures: Vec<CleanupFailure>,
     /// The duration of the attempt. For a test, it includes the init hooks but not the end hooks.
     pub took: Duration,
     /// When the attempt failed. `None` if the failure was detected only after the attempt had
@@ -217,8 +232,8 @@ impl Report {
         if let Some(declaration) = self.declaration() {
             locations.push(declaration.location.clone());
         }
-        for (_, definition) in &self.hooks {
-            locations.push(definition.clone());
+        for hook in &self.hooks {
+            locations.push(hook.location.clone());
         }
 
         locations.extend(attempt.crash_locations());
@@ -308,14 +323,14 @@ impl Attempt {
     /// frames. The heading and at least one frame name a source location of the message.
     pub fn drop_repeated_output(&mut self) {
         let message = self.problem.as_ref().map_or("", Problem::message);
-        let message_locations: HashSet<Location> = places::find_all(message).collect();
+        let message_locations: HashSet<Location> = locations::find_all(message).collect();
         let is_in_message = |line: &Line| {
-            places::find_all(&line.text).any(|location| message_locations.contains(&location))
+            locations::find_all(&line.text).any(|location| message_locations.contains(&location))
         };
 
         let mut is_repeated = vec![false; self.output.len()];
         for (index, line) in self.output.iter().enumerate() {
-            let is_heading = line.text.ends_with(':') && !line.node.is_empty();
+            let is_heading = line.has_node() && line.text.ends_with(':');
             if !is_heading || !is_in_message(line) {
                 continue;
             }

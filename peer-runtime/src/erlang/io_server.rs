@@ -1,8 +1,8 @@
 //! The console of an Erlang node. The node sends requests to its origin to print output and to read
 //! input. See "The Erlang I/O Protocol" in the OTP documentation.
 //!
-//! An [`Incarnation`] is one run of a peer. [`PrintRequest`] is a request for output: either the text,
-//! or a function that makes it.
+//! An [`Incarnation`] is one run of a peer. [`PrintRequest`] is a request for output: either the
+//! text, or a function that makes it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -92,10 +92,10 @@ fn split_request(request: &Term) -> Option<(&str, &[Term])> {
 }
 
 /// Serves an output request, and returns the reply.
-async fn print(peer: &Incarnation, printed: PrintRequest<'_>) -> Term {
+async fn print(peer: &Incarnation, request: PrintRequest<'_>) -> Term {
     // Hold the lock while the node formats the text, so that later output stays behind it.
     let _printing = peer.erlang.io.print_lock.lock().await;
-    let text = match printed {
+    let text = match request {
         PrintRequest::Text(chars) => term::characters(chars),
         PrintRequest::Result {
             module,
@@ -138,8 +138,8 @@ async fn format_in_node(
 /// Serves an encoded request, and returns the reply. The protocol answers an unknown request with
 /// `{error, request}`.
 async fn serve(peer: &Arc<Incarnation>, request: &[u8]) -> Term {
-    if let Some(printed) = PrintRequest::parse(request) {
-        return print(peer, printed).await;
+    if let Some(print_request) = PrintRequest::parse(request) {
+        return print(peer, print_request).await;
     }
     let Ok(request) = Term::decode(request) else {
         return error_term("request");

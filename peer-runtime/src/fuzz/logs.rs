@@ -12,7 +12,7 @@ use crate::output::exit_explanation::ExitMessage;
 use crate::verdicts::python_source::PythonSources;
 
 /// Checks that the message of an error or a warning is never empty, and that appending a number
-/// does not change its pattern. Also checks that grouping loses no line, and that cutting a
+/// does not change its pattern. Also checks that grouping loses no line, and that shortening a
 /// backtrace adds none.
 pub fn logs(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
@@ -31,7 +31,11 @@ pub fn logs(input: &[u8]) -> bool {
     );
     assert!(backtraces::shorten(&text).lines().count() <= lines.len());
     assert!(log_shapes::find_in_newest_lines(lines.iter().copied()).len() <= lines.len());
-    assert!(exceptions_in_text(&text).iter().all(|it| !it.is_empty()));
+    assert!(
+        exceptions_in_text(&text)
+            .iter()
+            .all(|exception| !exception.is_empty())
+    );
     std::hint::black_box(log_excerpts::last_messages(&text));
     check_python_script(&text);
 

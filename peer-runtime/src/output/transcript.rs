@@ -315,7 +315,8 @@ impl Transcript {
     }
 
     /// Returns the end of what each peer has printed since `since`. The peers get equal shares of
-    /// `max_bytes`, so a text may begin within a line. The cost does not depend on the log's length.
+    /// `max_bytes`, so a text may begin within a line. The cost does not depend on the log's
+    /// length.
     pub(crate) fn tails(&self, since: Instant, max_bytes: usize) -> Vec<String> {
         let since = since.saturating_duration_since(self.started_at);
         let state = self.state.lock();

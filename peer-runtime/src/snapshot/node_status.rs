@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use peer_report::facts::standing::{NodeStatus, Port};
+use peer_report::facts::node_status::{NodeStatus, Port};
 
 use super::PeerSnapshot;
 use crate::options::ReadyCondition;

@@ -73,7 +73,7 @@ impl IgnoreStatus {
 
 /// Returns the result of [`command`], prefixed with this run's environment variables. `seed` is the
 /// seed of the test's faults, and replaces `PEER_SEED`. `schedule` is a file of faults to replay,
-/// and replaces `PEER_NEMESIS`, whose name is the constant `NEMESIS`.
+/// and replaces `PEER_NEMESIS`, whose name is the constant `NEMESIS_VARIABLE`.
 pub(crate) fn command_with_variables(
     test: &str,
     ignored: IgnoreStatus,

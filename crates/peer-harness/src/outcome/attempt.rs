@@ -238,7 +238,7 @@ impl AttemptOutcome {
         if !are_peers_captured {
             return;
         }
-        let Some(until) = self.failure_or_snapshot_time() else {
+        let Some(failed_at) = self.failure_or_snapshot_time() else {
             return;
         };
         let Some(evidence) = &mut self.attempt.evidence else {
@@ -267,7 +267,7 @@ impl AttemptOutcome {
             claims: &scope.shared_servers().output_claims,
             connections: &peers.readings.connections,
             failure_message: message,
-            failed_at: until,
+            failed_at,
         });
         known_messages::mark(&mut evidence.facts.logs);
     }

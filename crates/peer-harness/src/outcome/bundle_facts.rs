@@ -35,7 +35,7 @@ pub(super) fn add(
         }
     }
 
-    // `facts.test` is the test's own part of the timeline.
+    // The connections belong to the test's own part of the timeline.
     for connection in peers.stacks.connections() {
         facts
             .test_activities

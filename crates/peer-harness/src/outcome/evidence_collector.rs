@@ -75,7 +75,7 @@ impl EvidenceCollector<'_> {
     fn classify_symptom(&self, failure_text: &str, barrier: Option<&MissedBarrier>) -> Symptom {
         // The error of a barrier also names the nodes that have arrived, but only the missing ones
         // matter.
-        let nodes = match barrier {
+        let named_nodes = match barrier {
             Some(barrier) if !barrier.missing.is_empty() => barrier.missing.clone(),
             _ => self.nodes_named_by_failure(failure_text),
         };
@@ -97,9 +97,9 @@ impl EvidenceCollector<'_> {
             is_lost_connection: client_errors::is_lost_connection(failure_text),
             states_own_cause: !failed_starts.is_empty() || self.reports_node_failure(barrier),
             failed_starts,
-            down_node: nodes.first().filter(|_| is_about_down_node).cloned(),
+            down_node: named_nodes.first().filter(|_| is_about_down_node).cloned(),
             is_invalid_history: false,
-            named_nodes: nodes,
+            named_nodes,
         }
     }
 
@@ -167,7 +167,7 @@ impl EvidenceCollector<'_> {
             }
         }
 
-        // `before` is the time from the exit to the failure.
+        // The oldest exit comes first.
         sort::by_key(&mut exits, |exit| {
             std::cmp::Reverse(exit.time_before_failure)
         });

@@ -7,7 +7,7 @@ use std::path::Path;
 use peer_base::diag::location::Location;
 use peer_node::protocol::registry::SourceLocation;
 use peer_report::problem::Problem;
-use peer_report::report::{Attempt, Report, ReportUnit, TestDeclaration};
+use peer_report::report::{Attempt, HookDefinition, Report, ReportUnit, TestDeclaration};
 use peer_report::verdict::TestVerdict;
 
 use super::attempt::{AttemptOutcome, BundleContents, BundleFactsNeed};
@@ -155,9 +155,12 @@ fn describe_declaration(test: &'static Test, verdict: &TestVerdict) -> TestDecla
 }
 
 /// Returns the path of a hook with the location of its declaration.
-fn locate_hook(path: &str) -> Option<(String, Location)> {
+fn locate_hook(path: &str) -> Option<HookDefinition> {
     let hook = Hook::find(path)?;
-    Some((path.to_owned(), to_report_location(&hook.place)))
+    Some(HookDefinition {
+        path: path.to_owned(),
+        location: to_report_location(&hook.place),
+    })
 }
 
 fn to_report_location(place: &SourceLocation) -> Location {
@@ -170,7 +173,8 @@ fn to_report_location(place: &SourceLocation) -> Location {
 
 /// The paths of the hooks that failed after the body of the test.
 fn failed_hooks(attempt: &Attempt) -> impl Iterator<Item = &str> {
-    // A hook is the attempt's problem only if nothing had failed before. The others are in `later`.
+    // A hook is the attempt's problem only if nothing had failed before. The others are in
+    // `cleanup_failures`.
     let first_failed = if let Some(Problem::End { hook, .. }) = &attempt.problem {
         Some(hook)
     } else {
@@ -178,7 +182,7 @@ fn failed_hooks(attempt: &Attempt) -> impl Iterator<Item = &str> {
     };
     first_failed
         .into_iter()
-        .chain(attempt.cleanup_failures.iter().map(|(hook, _)| hook))
+        .chain(attempt.cleanup_failures.iter().map(|failure| &failure.hook))
         .map(String::as_str)
 }
 

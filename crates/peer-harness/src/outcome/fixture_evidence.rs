@@ -29,7 +29,7 @@ pub(crate) struct FixtureEvidence {
     problem: Option<Problem>,
     invalid_histories: Vec<InvalidHistory>,
     /// Whether the problem is that something did not happen in time.
-    has_waited: bool,
+    has_timed_out: bool,
     exits: Vec<Exit>,
     panics: Vec<Panic>,
     lost_errors: Vec<LostError>,
@@ -50,7 +50,7 @@ impl From<Attempt> for FixtureEvidence {
         Self {
             problem: attempt.problem,
             invalid_histories: attempt.invalid_histories,
-            has_waited: evidence.symptom.has_timed_out,
+            has_timed_out: evidence.symptom.has_timed_out,
             exits: evidence.exits,
             panics: evidence.panics,
             lost_errors: evidence.lost_errors,
@@ -85,8 +85,7 @@ impl FixtureEvidence {
     /// count from the start of the fixture, `fixture_age` ago, and are changed to count from the
     /// start of the test.
     pub(crate) fn restrict_to_last(mut self, test_age: Duration, fixture_age: Duration) -> Self {
-        // An older panic stays if its node has exited, because it may explain that exit. The field
-        // `before` is the time from an event to the failure.
+        // An older panic stays if its node has exited, because it may explain that exit.
         let has_exited = |panic: &Panic| self.exits.iter().any(|exit| exit.node == panic.node);
         self.panics
             .retain(|panic| panic.time_before_failure <= test_age || has_exited(panic));
@@ -162,7 +161,7 @@ impl FixtureEvidence {
                 hang: self.hang,
                 ..Evidence::default()
             };
-            evidence.symptom.has_timed_out = self.has_waited;
+            evidence.symptom.has_timed_out = self.has_timed_out;
             evidence.facts.logs = self.logs;
             evidence.facts.log_files = self.log_files;
             attempt.evidence = Some(evidence);
@@ -190,7 +189,7 @@ impl FixtureEvidence {
             }
             evidence.hang.extend(self.hang);
 
-            // `before` is the time until the failure, so the oldest events come first.
+            // The oldest events come first.
             sort::by_key(&mut evidence.exits, |exit| {
                 Reverse(exit.time_before_failure)
             });

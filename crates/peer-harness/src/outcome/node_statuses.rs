@@ -2,7 +2,7 @@
 
 use peer_base::diag::node_id::NodeId;
 use peer_report::cause::evidence::{Evidence, PeerRelation};
-use peer_report::facts::standing::{NodeFailure, NodeStatus};
+use peer_report::facts::node_status::{NodeFailure, NodeStatus};
 use peer_report::report::AttemptPeers;
 use peer_runtime::scope::Scope;
 
@@ -63,7 +63,7 @@ pub(super) fn collect(
         let name = &*status.id.name;
         status.limits = readings.limits.get(name).cloned();
         status.processes = readings.processes.get(name).cloned().unwrap_or_default();
-        status.failure = status.failure.or_else(|| find_mishap(name, evidence));
+        status.failure = status.failure.or_else(|| find_node_failure(name, evidence));
     }
     statuses
 }
@@ -75,7 +75,7 @@ pub(super) fn has_company(scope: &Scope) -> bool {
     concurrent::has_overlapped_other_test(scope.test_started_at(), may_have_plain_tests)
 }
 
-fn find_mishap(name: &str, evidence: &Evidence) -> Option<NodeFailure> {
+fn find_node_failure(name: &str, evidence: &Evidence) -> Option<NodeFailure> {
     let is_node = |node: &NodeId| *node.name == *name;
     let symptom = &evidence.symptom;
     if symptom.failed_starts.iter().any(is_node) {

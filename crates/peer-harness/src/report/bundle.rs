@@ -161,14 +161,14 @@ fn write_and_index(finished: &mut FinishedUnit, kind: AttemptKind) -> Vec<String
 
 /// Whether a result is that of a failed hook, or of a test that was not ignored.
 fn belongs_in_index(report: &Report) -> bool {
-    let Some(test) = report.declaration() else {
+    let Some(declaration) = report.declaration() else {
         return report.verdict.fails();
     };
 
     // Libtest and nextest do not tell this crate about ignored tests. For consistency, the index
     // omits ignored tests under every runner.
     let has_run = !report.attempts.is_empty();
-    has_run || !test.is_ignored
+    has_run || !declaration.is_ignored
 }
 
 /// Adds comments about the bundle to the last attempt of `report`.

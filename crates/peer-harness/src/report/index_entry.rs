@@ -85,10 +85,10 @@ fn short_headline(result: &RenderedReport<'_>) -> String {
 /// Names the round and the attempt of a result. The text is empty if the test runs only once.
 fn describe_attempt(report: &Report) -> String {
     let mut parts = Vec::from_iter(describe_round(report));
-    if let Some(test) = report.declaration()
-        && test.retries > 0
+    if let Some(declaration) = report.declaration()
+        && declaration.retries > 0
     {
-        let total = test.retries as usize + 1;
+        let total = declaration.retries as usize + 1;
         parts.push(format!("attempt {} of {total}", report.attempt));
     }
     if let Some(NextestAttempt { number, total }) = nextest_attempt() {

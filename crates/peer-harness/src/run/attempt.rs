@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts;
 use peer_report::problem::Problem;
-use peer_report::report::BlockedThread;
+use peer_report::report::{BlockedThread, CleanupFailure};
 use peer_report::verdict::ShouldPanic;
 use peer_runtime::scope::{
     CleanupVerdict, LiveOutputSink, OutputCollection, Scope, ScopeConclusion,
@@ -128,7 +128,8 @@ pub(super) fn run(
     }
 
     let status = classify_end(test, &outcome);
-    // A run of a search is no passing test, and often provokes the message of the bug that it seeks.
+    // A run of a search is no passing test, and often provokes the message of the bug that it
+    // seeks.
     if status == BodyStatus::Passed && !params.is_part_of_search {
         let shapes = output_tails.into_shapes(&scope, shared_incidents.output_tails);
         shapes.record();
@@ -433,7 +434,8 @@ impl AttemptTeardown<'_> {
             });
         } else {
             move_panic_into_problem(&mut problem, self.worker.scope(), PanicBacktrace::Resolve);
-            self.outcome.attempt.cleanup_failures.push((hook, problem));
+            let failure = CleanupFailure { hook, problem };
+            self.outcome.attempt.cleanup_failures.push(failure);
         }
     }
 

@@ -187,9 +187,9 @@ fn first_cause_json<'a>(diagnosis: &'a Diagnosis, attempt: &Attempt) -> Option<J
 /// Describes the facts about the nodes in place of a cause. Returns `None` if the failure states
 /// its own cause, or if the facts show no trouble.
 fn unknown_cause_json<'a>(diagnosis: &Diagnosis, attempt: &Attempt) -> Option<JsonObject<'a>> {
-    let is_explained = attempt.evidence.as_ref()?.symptom.states_own_cause;
+    let states_own_cause = attempt.evidence.as_ref()?.symptom.states_own_cause;
     let has_trouble = diagnosis.missing_parties.is_some() || diagnosis.facts.has_trouble();
-    if is_explained || !has_trouble {
+    if states_own_cause || !has_trouble {
         return None;
     }
 

@@ -14,9 +14,9 @@ use crate::facts::description::PeerDescription;
 use crate::facts::labels::Labels;
 use crate::facts::line::{Line, LineKind};
 use crate::facts::timeline::{ActivityKind, BandSpan, TestActivity};
+use crate::foreign::locations;
 use crate::foreign::log_groups::LineClass;
 use crate::foreign::log_lines::{LogLevel, ParsedLine, parse_structured};
-use crate::foreign::places;
 use crate::json::object::to_json_line;
 use crate::render::phrases::format_seconds;
 use crate::render::result::RenderedReport;
@@ -211,7 +211,7 @@ fn line_event<'a>(line: &'a Line, class: LineClass, reported_panics: &[Location]
 }
 
 fn announces_panic_at(line: &Line, locations: &[Location]) -> bool {
-    places::find_panic_location(&line.text).is_some_and(|location| locations.contains(&location))
+    locations::find_panic_location(&line.text).is_some_and(|location| locations.contains(&location))
 }
 
 /// The locations of the panics that are reported as a finding, a failure or the reason for a crash.
@@ -222,9 +222,9 @@ fn reported_panic_locations(result: &RenderedReport<'_>) -> Vec<Location> {
     let mut locations = Vec::new();
 
     let proofs = diagnosis.cause.iter().flat_map(|cause| &cause.proofs);
-    for counted in proofs.chain(&diagnosis.bystanders).chain(&diagnosis.asides) {
-        if matches!(counted.finding, Finding::Panic(_) | Finding::Exit(_)) {
-            for (_, location) in counted.finding.all_locations() {
+    for merged in proofs.chain(&diagnosis.bystanders).chain(&diagnosis.asides) {
+        if matches!(merged.finding, Finding::Panic(_) | Finding::Exit(_)) {
+            for (_, location) in merged.finding.all_locations() {
                 locations.push(location.clone());
             }
         }
@@ -239,8 +239,8 @@ fn reported_panic_locations(result: &RenderedReport<'_>) -> Vec<Location> {
     if let Some(problem) = &attempt.problem {
         locations.extend(problem.locations());
     }
-    for (_hook, problem) in &attempt.cleanup_failures {
-        locations.extend(problem.locations());
+    for failure in &attempt.cleanup_failures {
+        locations.extend(failure.problem.locations());
     }
     locations
 }

@@ -35,8 +35,8 @@ pub struct Evidence {
 impl Evidence {
     /// Adds the facts about the nodes, and continues the chains of waits into the nodes' child
     /// processes.
-    pub fn add_facts(&mut self, scene: FailureContext<'_>) {
-        let sessions = scene.sessions();
+    pub fn add_facts(&mut self, context: FailureContext<'_>) {
+        let sessions = context.sessions();
         for chain in self.wait_chains_mut() {
             sessions.follow_socket(&mut chain.end);
         }
@@ -50,7 +50,7 @@ impl Evidence {
         };
         self.facts = NodeFacts {
             sessions: sessions.find_notable(least_notable),
-            ..NodeFacts::collect(scene)
+            ..NodeFacts::collect(context)
         };
     }
 

@@ -50,9 +50,14 @@ pub enum Finding {
     Chain(WaitChain),
     Request(UnansweredRequest),
     Call(Call),
-    /// The node has not arrived at the barrier with this name. The call, if there is one, shows
-    /// where the node is.
-    AbsentFromBarrier(NodeId, String, Option<Call>),
+    /// The node has not arrived at a barrier.
+    AbsentFromBarrier {
+        node: NodeId,
+        /// The name of the barrier.
+        barrier: String,
+        /// A function that the node is running, which shows where the node is.
+        call: Option<Call>,
+    },
     /// The test itself was waiting at this source location.
     TestPlace(Place),
 }
@@ -111,7 +116,7 @@ impl Finding {
             Self::Exit(Exit { node, .. })
             | Self::Panic(Panic { node, .. })
             | Self::Stopped(node)
-            | Self::AbsentFromBarrier(node, ..)
+            | Self::AbsentFromBarrier { node, .. }
             | Self::Request(UnansweredRequest { node, .. })
             | Self::Call(Call { node, .. }) => Some(node),
             Self::Cycle(_) | Self::Chain(_) => self.parties().first().map(|party| &party.node),
@@ -124,14 +129,8 @@ impl Finding {
     /// another lasting state.
     pub fn time_before_failure(&self) -> Option<Duration> {
         match self {
-            Self::Exit(Exit {
-                time_before_failure: before,
-                ..
-            })
-            | Self::Panic(Panic {
-                time_before_failure: before,
-                ..
-            }) => Some(*before),
+            Self::Exit(exit) => Some(exit.time_before_failure),
+            Self::Panic(panic) => Some(panic.time_before_failure),
             Self::LostError(lost) => Some(lost.time_before_failure),
             _ => None,
         }
@@ -143,8 +142,10 @@ impl Finding {
             Self::Cycle(cycle) => &cycle.members,
             Self::Chain(chain)
             | Self::Request(UnansweredRequest { chain, .. })
-            | Self::Call(Call { chain, .. })
-            | Self::AbsentFromBarrier(.., Some(Call { chain, .. })) => &chain.parties,
+            | Self::Call(Call { chain, .. }) => &chain.parties,
+            Self::AbsentFromBarrier {
+                call: Some(call), ..
+            } => &call.chain.parties,
             _ => &[],
         }
     }
@@ -223,7 +224,10 @@ impl Finding {
                 None => Vec::new(),
             },
             Self::Panic(panic) => vec![(&panic.node, &panic.location)],
-            Self::Call(call) | Self::AbsentFromBarrier(.., Some(call)) => {
+            Self::Call(call)
+            | Self::AbsentFromBarrier {
+                call: Some(call), ..
+            } => {
                 let mut sites = Vec::new();
                 if let Some(location) = &call.place.location {
                     sites.push((&call.node, location));
@@ -245,9 +249,10 @@ impl Finding {
         let own_locations: Vec<&Location> = match self {
             Self::Exit(exit) => exit.location.iter().collect(),
             Self::Panic(panic) => panic.raised_at.iter().chain([&panic.location]).collect(),
-            Self::Call(call) | Self::AbsentFromBarrier(.., Some(call)) => {
-                call.place.locations.iter().collect()
-            }
+            Self::Call(call)
+            | Self::AbsentFromBarrier {
+                call: Some(call), ..
+            } => call.place.locations.iter().collect(),
             Self::TestPlace(place) => place.locations.iter().collect(),
             _ => Vec::new(),
         };

@@ -47,7 +47,7 @@ use self::sessions::Sessions;
 pub use self::sessions::contains_mark;
 use crate::facts::files::LogFile;
 use crate::facts::line::Line;
-use crate::facts::standing::{NodeFailure, NodeStatus, Port};
+use crate::facts::node_status::{NodeFailure, NodeStatus, Port};
 use crate::facts::timeline::BandSpan;
 
 /// How many of the newest faults are kept.
@@ -109,34 +109,37 @@ pub struct NodeFacts {
 
 impl NodeFacts {
     /// Collects all facts except for the database sessions, which `Evidence::add_facts` adds.
-    pub fn collect(scene: FailureContext<'_>) -> Self {
+    pub fn collect(context: FailureContext<'_>) -> Self {
         let FailureContext {
-            nodes,
-            failed_at: until,
-            ..
-        } = scene;
+            nodes, failed_at, ..
+        } = context;
 
-        let mut faults = faults::find_all(nodes, scene.output, scene.bands, until);
+        let mut faults = faults::find_all(nodes, context.output, context.bands, failed_at);
         let newest_faults = faults.split_off(faults.len().saturating_sub(MAX_LISTED_FAULTS));
 
         // The failure itself describes a peer that did not start, with its state and its address.
         let mut undescribed_nodes = nodes.to_vec();
         undescribed_nodes.retain(|node| node.failure != Some(NodeFailure::FailedStart));
-        let absent = undescribed_nodes
+        let absent_nodes = undescribed_nodes
             .iter()
             .filter_map(|node| Some((node.id.clone(), node.absence.clone()?)))
             .collect();
 
         Self {
             pressures: group_by_pressure(nodes),
-            absent_nodes: absent,
+            absent_nodes,
             closed_ports: find_closed_ports(nodes),
             sessions: Vec::new(),
-            logs: LogFacts::collect(scene.sessions(), scene.output, scene.exceptions, until),
-            log_files: scene.log_files.to_vec(),
+            logs: LogFacts::collect(
+                context.sessions(),
+                context.output,
+                context.exceptions,
+                failed_at,
+            ),
+            log_files: context.log_files.to_vec(),
             faults: newest_faults,
-            clock_escapes: find_clock_escapes(scene.bands),
-            addresses: addresses::find(scene.failure_message, &undescribed_nodes),
+            clock_escapes: find_clock_escapes(context.bands),
+            addresses: addresses::find(context.failure_message, &undescribed_nodes),
         }
     }
 

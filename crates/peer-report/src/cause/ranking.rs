@@ -277,10 +277,10 @@ impl Ranking<'_> {
         let is_cause_unknown =
             self.proofs.is_empty() && !symptom.states_own_cause && !symptom.is_invalid_history;
         let mut candidates = Vec::new();
-        let mut missing = None;
+        let mut missing_parties = None;
         if is_cause_unknown {
             candidates.extend(self.candidates.into_iter().take(MAX_LISTED));
-            missing = find_single_missing_kind(&hang.missing).cloned();
+            missing_parties = find_single_missing_kind(&hang.missing).cloned();
         }
 
         let mut facts = select_facts(self.evidence, self.proofs.first());
@@ -299,7 +299,7 @@ impl Ranking<'_> {
             bystanders: self.bystanders,
             asides: self.asides,
             facts,
-            missing_parties: missing,
+            missing_parties,
         }
     }
 }

@@ -33,6 +33,11 @@ pub enum LineKind {
 }
 
 impl Line {
+    /// Whether the line belongs to a node.
+    pub(crate) fn has_node(&self) -> bool {
+        !self.node.is_empty()
+    }
+
     /// The text of a note, without its prefix.
     pub fn note_text(&self) -> &str {
         self.text.strip_prefix(CONSOLE_PREFIX).unwrap_or(&self.text)

@@ -4,7 +4,7 @@ use peer_base::diag::location::Location;
 use peer_base::diag::trace::UserTrace;
 use serde::Serialize;
 
-use crate::foreign::places;
+use crate::foreign::locations;
 
 /// A line of the user's code, and its callers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -15,7 +15,7 @@ pub struct Place {
     pub with_callers: String,
     /// The source location of the innermost line.
     pub location: Option<Location>,
-    /// All source locations in `path`.
+    /// All source locations in `with_callers`.
     pub locations: Vec<Location>,
 }
 
@@ -45,14 +45,14 @@ impl Place {
 
     /// Decodes a node's reply. Version 1 of the node protocol sends a place as text, and so do
     /// Erlang nodes.
-    pub fn from_reply(path: String) -> Self {
-        let innermost = path.lines().next().unwrap_or_default().to_owned();
-        let location = places::find_all(&innermost).next();
+    pub fn from_reply(with_callers: String) -> Self {
+        let innermost = with_callers.lines().next().unwrap_or_default().to_owned();
+        let location = locations::find_all(&innermost).next();
         Self {
             innermost,
             location,
-            locations: places::find_all(&path).collect(),
-            with_callers: path,
+            locations: locations::find_all(&with_callers).collect(),
+            with_callers,
         }
     }
 }

@@ -92,7 +92,8 @@ impl BacktraceShortener {
     /// Returns the line that replaces both lines of a frame, or `None` if the frame is omitted.
     fn shorten_frame(&mut self, function: String, location: &str) -> Option<String> {
         let location = Location::parse(location.trim_start_matches("./"))?;
-        let frame = StackFrame::with_location(function, location, "");
+        let unknown_build_directory = "";
+        let frame = StackFrame::with_location(function, location, unknown_build_directory);
         if !frame.is_user_code() {
             return None;
         }
@@ -120,10 +121,10 @@ pub(crate) fn indentation(line: &str) -> usize {
 
 /// Shortens all backtraces in `text`.
 pub fn shorten(text: &str) -> String {
-    let mut cutter = BacktraceShortener::default();
+    let mut shortener = BacktraceShortener::default();
     let mut kept_lines = Vec::new();
     for line in text.lines() {
-        if let Some(kept) = cutter.shorten_line(line) {
+        if let Some(kept) = shortener.shorten_line(line) {
             kept_lines.push(kept);
         }
     }

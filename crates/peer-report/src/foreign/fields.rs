@@ -125,12 +125,14 @@ impl<'a> Iterator for Tokens<'a> {
         let before = &self.line[..self.line.len() - self.rest.len()];
 
         let word = self.take_text(TokenPart::WordOrName);
-        let from_value = match self.rest.as_bytes() {
+
+        // The word is the name of a field in `"name": value` (JSON) and in `name=value` (logfmt).
+        let value_and_rest = match self.rest.as_bytes() {
             [b':', ..] if is_quoted => Some(self.rest[1..].trim_ascii_start()),
             [b'=', ..] if !is_quoted => Some(&self.rest[1..]),
             _ => None,
         };
-        let (name, text) = match from_value {
+        let (name, text) = match value_and_rest {
             Some(rest) => {
                 // The fields of a nested object follow as tokens of their own.
                 self.rest = rest;

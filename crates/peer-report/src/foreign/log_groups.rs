@@ -55,7 +55,8 @@ pub fn classify<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<LineClass> {
     classify_with_min_variants(lines, DEFAULT_MIN_VARIANTS)
 }
 
-/// Like [`sort`], but merges similar patterns only if there are at least `min_variants` of them.
+/// Like [`classify`], but merges similar patterns only if there are at least `min_variants` of
+/// them.
 pub(crate) fn classify_with_min_variants<'a>(
     lines: impl Iterator<Item = &'a str>,
     min_variants: usize,

@@ -28,9 +28,9 @@ const FNV_PRIME: u64 = 0x0100_0000_01b3;
 /// long exception, and that text must have the same shape as the whole line.
 const HASHED_BYTES: usize = 200;
 
-/// The maximum number of lines that [`in_newest_lines`] examines.
+/// The maximum number of lines that [`find_in_newest_lines`] examines.
 const MAX_LINES: usize = 400;
-/// The budget of [`in_newest_lines`], in bytes that it may parse. Parsing is slow in the
+/// The budget of [`find_in_newest_lines`], in bytes that it may parse. Parsing is slow in the
 /// unoptimized build of a test.
 const MAX_PARSED_BYTES: usize = 20 << 10;
 /// The fixed cost of parsing a line, which is added to its length.
@@ -81,15 +81,15 @@ pub fn find_in_newest_lines<'a>(lines: impl Iterator<Item = &'a str>) -> BTreeSe
         }
 
         let mut cost = line.len() + LINE_COST_BYTES;
-        let logged = ParsedLine::parse(line);
-        if logged.level > LogLevel::Info {
-            shapes.insert(MessageShape::new(logged.level, &logged.message));
+        let parsed = ParsedLine::parse(line);
+        if parsed.level > LogLevel::Info {
+            shapes.insert(MessageShape::new(parsed.level, &parsed.message));
             cost *= MESSAGE_COST_FACTOR;
         }
-        let Some(left) = budget.checked_sub(cost) else {
+        let Some(remaining) = budget.checked_sub(cost) else {
             break;
         };
-        budget = left;
+        budget = remaining;
     }
     shapes
 }

@@ -15,20 +15,33 @@ use crate::foreign::fields::{find_field, until_closing_quote};
 /// The end of the first line that `color-eyre` and `color-backtrace` print for a panic.
 pub const COLOR_EYRE_HEADING_END: &str = "panicked (crashed).";
 
-/// Extracts the source location of a panic from `line`, which must have no colour codes. Also
-/// returns the message, unless that is in the next line.
-pub fn parse(line: &str) -> Option<(String, Option<&str>)> {
+/// What one line says about a panic.
+pub struct PanicLine<'a> {
+    /// `file:line` or `file:line:column`.
+    pub location: String,
+    /// `None` if the message is in the next line.
+    pub message: Option<&'a str>,
+}
+
+/// Parses a line that announces a panic. The line must have no colour codes.
+pub fn parse(line: &str) -> Option<PanicLine<'_>> {
     if let Some(file) = find_field(line, "panic.file") {
         let line_number = find_field(line, "panic.line")?;
         // Without a field of its own, the message is the text before the fields.
         let message = find_field(line, "message").or_else(|| line.split(" panic.file").next());
-        return Some((format!("{file}:{line_number}"), message));
+        return Some(PanicLine {
+            location: format!("{file}:{line_number}"),
+            message,
+        });
     }
 
     if let Some(value) = find_field(line, "panic.location") {
         let location = split_at_location(value)?.location;
         let message = find_field(line, "panic.payload").unwrap_or("");
-        return Some((location.to_owned(), Some(message)));
+        return Some(PanicLine {
+            location: location.to_owned(),
+            message: Some(message),
+        });
     }
 
     let (_, announcement) = line.split_once("panicked at ")?;
@@ -46,7 +59,10 @@ pub fn parse(line: &str) -> Option<(String, Option<&str>)> {
     } else {
         Some(parts.after.trim_start_matches([':', ' ']))
     };
-    Some((parts.location.to_owned(), message))
+    Some(PanicLine {
+        location: parts.location.to_owned(),
+        message,
+    })
 }
 
 /// A text that is split around a source location.

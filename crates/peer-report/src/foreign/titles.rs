@@ -31,7 +31,7 @@ pub enum SessionActivity {
 }
 
 impl SessionActivity {
-    /// Classifies the [`state`] of a session.
+    /// Classifies the [`session_state`] of a session.
     pub fn from_state(state: &str) -> Self {
         if state == "idle" {
             Self::Idle

@@ -1,7 +1,7 @@
 //! JSON objects for `--format json`. Each object is written on one line.
 //!
-//! [`JsonObject`] is for formats that compute most of their fields, where a derived struct would list
-//! each field twice.
+//! [`JsonObject`] is for formats that compute most of their fields, where a derived struct would
+//! list each field twice.
 
 use std::borrow::Cow;
 

@@ -35,7 +35,7 @@ pub fn render_campaign_page(campaign: &Campaign) -> String {
         findings = render_section("Findings", &render_findings(campaign)),
         warnings = render_section("Warnings", &render_warnings(campaign)),
         events = render_event_rows(campaign),
-        meetings = render_meeting_rows(campaign),
+        meetings = render_coverage_rows(campaign),
     )
 }
 
@@ -126,22 +126,22 @@ fn render_event_rows(campaign: &Campaign) -> String {
     html
 }
 
-fn render_meeting_rows(campaign: &Campaign) -> String {
-    let mut meetings: Vec<_> = campaign.fault_coverage.iter().collect();
-    meetings.sort_by_key(|meeting| (&meeting.event, &meeting.fault, &meeting.role));
-    meetings.into_iter().map(render_meeting_row).collect()
+fn render_coverage_rows(campaign: &Campaign) -> String {
+    let mut entries: Vec<_> = campaign.fault_coverage.iter().collect();
+    entries.sort_by_key(|coverage| (&coverage.event, &coverage.fault, &coverage.role));
+    entries.into_iter().map(render_coverage_row).collect()
 }
 
-fn render_meeting_row(meeting: &FaultCoverage) -> String {
-    let class = if meeting.failed > 0 { "failed" } else { "dim" };
+fn render_coverage_row(coverage: &FaultCoverage) -> String {
+    let class = if coverage.failed > 0 { "failed" } else { "dim" };
     format!(
         "<tr><td>{}<td>{}<td><code>{}</code><td>{}<td>{}<td class=\"{class}\">{}\n",
-        escape_html(&meeting.fault),
-        escape_html(&meeting.role),
-        escape_html(&meeting.event),
-        meeting.count,
-        meeting.rounds,
-        meeting.failed
+        escape_html(&coverage.fault),
+        escape_html(&coverage.role),
+        escape_html(&coverage.event),
+        coverage.count,
+        coverage.rounds,
+        coverage.failed
     )
 }
 

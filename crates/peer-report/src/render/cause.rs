@@ -155,15 +155,11 @@ impl fmt::Display for Cause {
             write!(f, "\n  backtrace:\n{}", backtrace.trim_end())?;
         }
 
-        for InvalidHistory {
-            file,
-            explanation: why,
-        } in &self.invalid_histories
-        {
+        for InvalidHistory { file, explanation } in &self.invalid_histories {
             write!(
                 f,
                 "\nthe test did not get to check `{file}`, which is invalid so far:\n{}",
-                truncate_and_indent(why)
+                truncate_and_indent(explanation)
             )?;
         }
         for part in &self.context {
@@ -247,7 +243,7 @@ fn is_compared_value(line: &str) -> bool {
 /// Cuts a backtrace to the user's frames. Returns `None` if at most one frame remains, because that
 /// is the line of the panic, which the subject has.
 fn shorten_backtrace(frames: &str) -> Option<String> {
-    // `cut` recognizes a backtrace by its heading.
+    // `shorten` recognizes a backtrace by its heading.
     let with_heading = backtraces::shorten(&format!("  backtrace:\n{frames}"));
     let (_heading, user_frames) = with_heading.split_once('\n')?;
     (user_frames.lines().count() > 1).then(|| user_frames.to_owned())

@@ -193,7 +193,7 @@ impl<'a> Details<'a> {
     }
 
     fn timeline_heading(&self, shown_count: usize) -> String {
-        let source = if self.lines().any(|line| !line.node.is_empty()) {
+        let source = if self.lines().any(Line::has_node) {
             "all nodes"
         } else {
             "the test itself"

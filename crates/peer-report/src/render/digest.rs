@@ -195,11 +195,11 @@ fn lines_until_failure(mut lines: Vec<&Line>, failed_at: Option<Duration>) -> Ve
 /// Sanitizes the lines, cuts their backtraces to the user's frames, and removes empty lines.
 fn clean_up(lines: &[&Line]) -> Vec<Line> {
     // The backtraces of several nodes may be interleaved.
-    let mut cutters_by_node = HashMap::<&str, BacktraceShortener>::new();
+    let mut shorteners_by_node = HashMap::<&str, BacktraceShortener>::new();
     let mut cleaned = Vec::new();
     for line in lines {
-        let cutter = cutters_by_node.entry(&line.node).or_default();
-        let Some(text) = cutter.shorten_line(&sanitize::text(&line.text)) else {
+        let shortener = shorteners_by_node.entry(&line.node).or_default();
+        let Some(text) = shortener.shorten_line(&sanitize::text(&line.text)) else {
             continue;
         };
         if !text.trim().is_empty() {

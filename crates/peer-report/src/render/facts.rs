@@ -14,7 +14,7 @@ use crate::cause::node_facts::{
 };
 use crate::facts::files::LogFile;
 use crate::facts::limits::{MemoryLimit, Usage};
-use crate::facts::standing::Port;
+use crate::facts::node_status::Port;
 use crate::foreign::log_lines::LogLevel;
 use crate::foreign::titles::SessionActivity;
 
@@ -248,7 +248,7 @@ mod tests {
     use crate::cause::node_facts::FailureContext;
     use crate::facts::limits::{Limits, Listener};
     use crate::facts::line::{Line, LineKind};
-    use crate::facts::standing::NodeStatus;
+    use crate::facts::node_status::NodeStatus;
 
     fn nodes() -> Vec<NodeId> {
         (0..8)
@@ -284,11 +284,11 @@ mod tests {
                 ..NodeStatus::new(id)
             })
             .collect();
-        facts_of_scene(&nodes_with_one_role, output, "")
+        collect_facts(&nodes_with_one_role, output, "")
     }
 
     /// The facts of a test that has failed with `message` after 9 seconds.
-    fn facts_of_scene(nodes: &[NodeStatus], output: &[TimedLine<'_>], message: &str) -> NodeFacts {
+    fn collect_facts(nodes: &[NodeStatus], output: &[TimedLine<'_>], message: &str) -> NodeFacts {
         let output: Vec<Line> = output.iter().copied().map(make_line).collect();
         NodeFacts::collect(FailureContext {
             nodes,
@@ -468,7 +468,7 @@ mod tests {
             "in the failure, 127.0.0.1:28909 is \"rpc\" of `nodes[3]`",
         ];
         assert_eq!(
-            render_facts(&facts_of_scene(&nodes, &output, "127.0.0.1:28909: refused")),
+            render_facts(&collect_facts(&nodes, &output, "127.0.0.1:28909: refused")),
             expected
         );
     }

@@ -231,8 +231,8 @@ fn hook_subject(report: &Report, name: &str, problem: &Problem) -> String {
     if let Some(location) = problem.location() {
         return format!("`{name}` {verb} at {location}");
     }
-    match report.hooks.iter().find(|(hook, _)| hook == name) {
-        Some((_, definition)) => format!("`{name}` ({definition}) {verb}"),
+    match report.hooks.iter().find(|hook| hook.path == name) {
+        Some(hook) => format!("`{name}` ({}) {verb}", hook.location),
         None => format!("`{name}` {verb}"),
     }
 }

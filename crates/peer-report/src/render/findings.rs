@@ -167,24 +167,24 @@ pub(super) fn render_bystander(bystander: &MergedFinding) -> String {
 }
 
 /// Renders a finding, without the possible holders of a lock if the `earlier` findings show them.
-fn render_after(counted: &MergedFinding, earlier: &[&Finding], age: EventAge) -> String {
+fn render_after(merged: &MergedFinding, earlier: &[&Finding], age: EventAge) -> String {
     let without_repeats = MergedFinding {
-        finding: counted.finding.without_repeated_holders(earlier),
-        other_nodes: counted.other_nodes.clone(),
+        finding: merged.finding.without_repeated_holders(earlier),
+        other_nodes: merged.other_nodes.clone(),
     };
     render_with_other_nodes(&without_repeats, age)
 }
 
 /// Renders a finding, and names the other nodes that have the same finding.
-fn render_with_other_nodes(counted: &MergedFinding, age: EventAge) -> String {
-    let mut text = render_finding(&counted.finding, age);
-    if !counted.other_nodes.is_empty() {
-        let opening = match counted.finding {
+fn render_with_other_nodes(merged: &MergedFinding, age: EventAge) -> String {
+    let mut text = render_finding(&merged.finding, age);
+    if !merged.other_nodes.is_empty() {
+        let opening = match merged.finding {
             Finding::Request(_) => "equal requests went to",
             _ => "and",
         };
-        let count = more_nodes(&counted.other_nodes);
-        let names = join_with_and(&counted.other_nodes);
+        let count = more_nodes(&merged.other_nodes);
+        let names = join_with_and(&merged.other_nodes);
         let _ = write!(text, "\n  {opening} {count}: {names}");
     }
     text
@@ -209,9 +209,11 @@ fn render_finding(finding: &Finding, age: EventAge) -> String {
         Finding::Chain(chain) => waits::render_chain(chain),
         Finding::Request(request) => render_request(request),
         Finding::Call(call) => describe_call(call) + &waits::render_steps_after_first(&call.chain),
-        Finding::AbsentFromBarrier(node, barrier, call) => {
-            render_missed_barrier(node, barrier, call.as_ref())
-        }
+        Finding::AbsentFromBarrier {
+            node,
+            barrier,
+            call,
+        } => render_missed_barrier(node, barrier, call.as_ref()),
         Finding::TestPlace(place) => format!("the test was still waiting {}", place.with_callers),
     }
 }

@@ -47,7 +47,7 @@ pub(super) fn format_lines(
 
 fn format_line(line: &Line, short_names: &ShortNames<'_>, palette: Palette) -> String {
     let text = paint_by_level(line, palette);
-    if line.node.is_empty() {
+    if !line.has_node() {
         return format_row(line.at, &text, palette);
     }
     let column = short_names.column(&line.node, palette);

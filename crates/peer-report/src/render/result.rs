@@ -31,7 +31,7 @@ use crate::cause::ranking::Diagnosis;
 use crate::foreign::backtraces;
 use crate::foreign::log_lines::message_pattern;
 use crate::problem::Problem;
-use crate::report::{Attempt, BlockedThread, CAMPAIGN_ROUNDS, Report};
+use crate::report::{Attempt, BlockedThread, CAMPAIGN_ROUNDS, CleanupFailure, Report};
 use crate::verdict::{SkippedBy, TestVerdict};
 
 /// How many lines [`RenderedReport::first_facts`] returns.
@@ -120,11 +120,11 @@ impl<'a> RenderedReport<'a> {
                 ReportLength::Full
             }
         };
-        let (last, earlier_attempts) = report
+        let (last_attempt, earlier) = report
             .attempts
             .split_last()
             .unwrap_or((&EMPTY_ATTEMPT, &[]));
-        let earlier: Vec<_> = earlier_attempts
+        let earlier_attempts: Vec<_> = earlier
             .iter()
             .map(|attempt| EarlierAttempt::new(report, attempt, length_of(attempt)))
             .collect();
@@ -140,19 +140,19 @@ impl<'a> RenderedReport<'a> {
             cause_text = Some(text);
             headline = attempt.labels.replace_names(&cause.headline());
         } else {
-            cause_text = earlier.first().map(EarlierAttempt::text);
+            cause_text = earlier_attempts.first().map(EarlierAttempt::text);
             headline = format!("{} {}", report.name, format_verdict(&report.verdict));
         }
 
-        let diagnosis = last.diagnosis();
-        let details = collect_details(report, last, &diagnosis, length_of(last));
+        let diagnosis = last_attempt.diagnosis();
+        let details = collect_details(report, last_attempt, &diagnosis, length_of(last_attempt));
         Self {
             report,
-            last_attempt: last,
+            last_attempt,
             diagnosis,
             cause: cause_text,
             headline,
-            earlier_attempts: earlier,
+            earlier_attempts,
             details,
         }
     }
@@ -366,7 +366,7 @@ fn collect_details<'a>(
 fn collect_comments(report: &Report, last: &Attempt, diagnosis: &Diagnosis) -> Vec<String> {
     let mut comments = last.comments.clone();
     comments.extend(diagnosis.asides.iter().map(findings::render_aside));
-    for (hook, problem) in &last.cleanup_failures {
+    for CleanupFailure { hook, problem } in &last.cleanup_failures {
         let failure = FailureText::for_hook(report, hook, problem);
         comments.push(Cause::without_evidence(failure).to_string());
     }

@@ -4,7 +4,8 @@
 //! line that is split at a marker, and returns `None` if that line is ordinary output after all.
 
 use peer_base::diag::reason::Reason;
-use peer_report::foreign::{logged_panic, printed_panic};
+use peer_report::foreign::logged_panic::{self, PanicLine};
+use peer_report::foreign::printed_panic;
 
 use super::report::CrashFatality::{self, Ends, MayEnd, Survives};
 use super::report::PrintedCrashKind::{self, Abort, Child, Exception, Panic, Sanitizer};
@@ -344,9 +345,11 @@ fn parse_rust_panic(line: MarkedLine<'_>) -> Option<ReportStart> {
         });
     }
 
-    // The message is `None` if it follows in the next line.
-    let (location, message) = match printed_panic::parse_panic_location(line.whole) {
-        Some(location) => (location.to_owned(), None),
+    let PanicLine { location, message } = match printed_panic::parse_panic_location(line.whole) {
+        Some(location) => PanicLine {
+            location: location.to_owned(),
+            message: None,
+        },
         None => logged_panic::parse(line.whole)?,
     };
     let mut report = PrintedCrashReport::new(Panic, fatality, message.unwrap_or_default());

@@ -22,8 +22,8 @@ const MAX_LOGS: usize = 50;
 /// How much of the end of a log is searched for a warning or an error.
 const SEARCHED_BYTES: u64 = 64 << 10;
 
-/// Returns the text logs among `files` that have changed since the test has `started_at`. Those with
-/// a warning or an error come first.
+/// Returns the text logs among `files` that have changed since the test has `started_at`. Those
+/// with a warning or an error come first.
 pub(super) fn written_since(started_at: SystemTime, files: &[FileToCopy]) -> Vec<LogFile> {
     let modified_at = |file: &FileToCopy| file.metadata.modified().ok();
     let mut candidates: Vec<&FileToCopy> = files

@@ -15,7 +15,7 @@ use std::net::{IpAddr, SocketAddr};
 use peer_base::diag::node_id::NodeId;
 use serde::{Deserialize, Serialize};
 
-use crate::facts::standing::{NodeStatus, Port};
+use crate::facts::node_status::{NodeStatus, Port};
 
 /// The maximum number of addresses that are explained for one text.
 const MAX_ADDRESSES: usize = 3;

@@ -8,7 +8,7 @@ use peer_base::util::sort;
 use serde::Serialize;
 
 use crate::facts::line::{Line, LineKind};
-use crate::facts::standing::NodeStatus;
+use crate::facts::node_status::NodeStatus;
 use crate::facts::timeline::BandSpan;
 
 /// A fault that the test has injected.
@@ -21,12 +21,12 @@ pub struct FaultFact {
     pub at: Duration,
 }
 
-/// Returns the faults that began up to `until`, oldest first.
+/// Returns the faults that began up to `failed_at`, oldest first.
 pub(super) fn find_all(
     nodes: &[NodeStatus],
     output: &[Line],
     bands: &[BandSpan],
-    until: Duration,
+    failed_at: Duration,
 ) -> Vec<FaultFact> {
     let mut faults = Vec::new();
 
@@ -58,7 +58,7 @@ pub(super) fn find_all(
         });
     }
 
-    faults.retain(|fault| fault.at <= until);
+    faults.retain(|fault| fault.at <= failed_at);
     sort::by_key(&mut faults, |fault| fault.at);
     faults
 }

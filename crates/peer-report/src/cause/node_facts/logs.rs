@@ -1,9 +1,9 @@
 //! Chooses the logged warnings and errors that a report lists.
 //!
-//! Nothing here guesses which message matters. A message belongs to one [`LogSource`], and the report
-//! lists the last five messages of each source in the order of their last lines, because a cause
-//! precedes its consequences. Exceptions are listed in addition to those five. Rust's panics are
-//! left to the ranking of causes.
+//! Nothing here guesses which message matters. A message belongs to one [`LogSource`], and the
+//! report lists the last five messages of each source in the order of their last lines, because a
+//! cause precedes its consequences. Exceptions are listed in addition to those five. Rust's panics
+//! are left to the ranking of causes.
 //!
 //! The *set-up* of a test lasts until its last peer is first ready. A message that a program has
 //! logged by then belongs to the set-up, even if the program repeats it later.
@@ -33,7 +33,7 @@ use super::addresses::{self, NodeAddress};
 use super::messages::LogMessage;
 use super::sessions::{Sessions, contains_mark};
 use crate::facts::line::Line;
-use crate::facts::standing::{NodeFailure, NodeStatus};
+use crate::facts::node_status::{NodeFailure, NodeStatus};
 use crate::foreign::log_groups;
 use crate::foreign::log_lines::LogLevel;
 use crate::foreign::log_shapes::MessageShape;
@@ -95,16 +95,16 @@ pub struct LogFacts {
 }
 
 impl LogFacts {
-    /// Lists what the nodes have logged up to `until`, the time of the failure. `exceptions` has a
+    /// Lists what the nodes have logged up to the failure at `failed_at`. `exceptions` has a
     /// line for each exception that the runtime has recognised in `output`.
     pub(super) fn collect(
         sessions: Sessions<'_>,
         output: &[Line],
         exceptions: &[Line],
-        until: Duration,
+        failed_at: Duration,
     ) -> Self {
         let nodes = LoggingNodes::new(sessions);
-        let is_evidence = |line: &Line| nodes.is_evidence(line, until);
+        let is_evidence = |line: &Line| nodes.is_evidence(line, failed_at);
 
         // Many exceptions are also worded as errors, and must not be listed twice.
         let exception_texts: HashSet<_> = exceptions.iter().map(exception_key).collect();
@@ -219,14 +219,14 @@ impl<'a> LoggingNodes<'a> {
         self.by_name[&*line.node].node
     }
 
-    /// Whether a peer has written `line` before the failure, whose time is `until`.
-    fn is_evidence(&self, line: &Line, until: Duration) -> bool {
+    /// Whether a peer has written `line` before the failure at `failed_at`.
+    fn is_evidence(&self, line: &Line, failed_at: Duration) -> bool {
         let Some(LoggingNode { node, .. }) = self.by_name.get(&*line.node) else {
             return false;
         };
         // The last lines of a peer may be read only after its exit has failed the test.
         let has_ended = node.failure.is_some() && node.absence.is_some();
-        line.at <= until || has_ended
+        line.at <= failed_at || has_ended
     }
 
     fn is_about_test(&self, line: &Line) -> bool {

@@ -24,8 +24,8 @@ use peer_base::diag::hang::{ChainEnd, ServingChild};
 use peer_base::text::{sanitize, truncate};
 use peer_base::util::sort;
 
+use crate::facts::node_status::NodeStatus;
 use crate::facts::process::Process;
-use crate::facts::standing::NodeStatus;
 use crate::foreign::client_errors::mentions;
 use crate::foreign::titles::{self, SessionActivity};
 
@@ -67,8 +67,8 @@ impl<'a> Sessions<'a> {
         }
     }
 
-    /// Returns the most notable session of each database. Ignores the sessions whose work is less
-    /// notable than `least_notable`.
+    /// Returns the most notable session of each database. Ignores the sessions whose activity is
+    /// less notable than `least_notable`.
     pub(in crate::cause) fn find_notable(
         self,
         least_notable: SessionActivity,
@@ -78,7 +78,7 @@ impl<'a> Sessions<'a> {
             let most_notable = self
                 .children_working_for_test(node)
                 .filter_map(|process| Some((self.notable_work(process, least_notable)?, process)))
-                .min_by_key(|(work, _)| *work);
+                .min_by_key(|(activity, _)| *activity);
             if let Some((_, process)) = most_notable {
                 sessions.push(self.describe_child(node, process));
             }
@@ -92,19 +92,19 @@ impl<'a> Sessions<'a> {
         process: &Process,
         least_notable: SessionActivity,
     ) -> Option<SessionActivity> {
-        let work = SessionActivity::from_state(titles::session_state(&process.title)?);
-        if work == SessionActivity::WaitsForLock {
-            return Some(work);
+        let activity = SessionActivity::from_state(titles::session_state(&process.title)?);
+        if activity == SessionActivity::WaitsForLock {
+            return Some(activity);
         }
 
-        // Other work counts only if the client is a node, because the test itself may have a
-        // transaction open when an assertion fails.
-        let is_notable = work <= least_notable
+        // Another activity counts only if the client is a node, because the test itself may have
+        // a transaction open when an assertion fails.
+        let is_notable = activity <= least_notable
             && process
                 .connections
                 .iter()
                 .any(|connection| self.leads_to_own_node(*connection));
-        is_notable.then_some(work)
+        is_notable.then_some(activity)
     }
 
     /// Returns the texts by which a line of a shared node shows that it is about the test: a claim,
@@ -147,12 +147,12 @@ impl<'a> Sessions<'a> {
         });
         other_titles.dedup();
 
-        let work = titles::session_state(&child.title).map(SessionActivity::from_state);
+        let activity = titles::session_state(&child.title).map(SessionActivity::from_state);
         ServingChild {
             node: node.id.clone(),
             title,
             is_busy: matches!(
-                work,
+                activity,
                 Some(SessionActivity::WaitsForLock | SessionActivity::Working)
             ),
             others: other_titles,

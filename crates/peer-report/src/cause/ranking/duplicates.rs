@@ -48,9 +48,10 @@ pub(super) fn are_equivalent(a: &Finding, b: &Finding) -> bool {
         (Finding::LostError(a), Finding::LostError(b)) => a.text == b.text,
         (Finding::Stopped(_), Finding::Stopped(_)) => true,
         (Finding::Call(a), Finding::Call(b)) => a.function == b.function && a.place == b.place,
-        (Finding::AbsentFromBarrier(.., a), Finding::AbsentFromBarrier(.., b)) => {
-            a.as_ref().map(|call| &call.place) == b.as_ref().map(|call| &call.place)
-        }
+        (
+            Finding::AbsentFromBarrier { call: a, .. },
+            Finding::AbsentFromBarrier { call: b, .. },
+        ) => a.as_ref().map(|call| &call.place) == b.as_ref().map(|call| &call.place),
         (Finding::Cycle(_), Finding::Cycle(_))
         | (Finding::Chain(_), Finding::Chain(_))
         | (Finding::Request(_), Finding::Request(_)) => {

@@ -80,15 +80,14 @@ fn find_absent_nodes(barrier: &MissedBarrier, calls: &[Call]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for node in &barrier.missing {
         // A function that the node runs shows where the node is. A call is preferred to a cast.
-        let call = calls
-            .iter()
-            .filter(|call| call.node == *node)
-            .min_by_key(|call| !call.is_awaited);
-        findings.push(Finding::AbsentFromBarrier(
-            node.clone(),
-            barrier.name.clone(),
-            call.cloned(),
-        ));
+        let mut node_calls = calls.iter().filter(|call| call.node == *node);
+        let awaited_call = node_calls.clone().find(|call| call.is_awaited);
+        let call = awaited_call.or_else(|| node_calls.next());
+        findings.push(Finding::AbsentFromBarrier {
+            node: node.clone(),
+            barrier: barrier.name.clone(),
+            call: call.cloned(),
+        });
     }
     findings
 }

@@ -221,11 +221,12 @@ fn is_fatal(panic: &Panic, exit: &Exit) -> bool {
 /// one. Returns `None` unless the failure looks like the loss of that server.
 fn find_missed_unlinked_exit(evidence: &Evidence) -> Option<&Exit> {
     let Evidence { symptom, hang, .. } = evidence;
-    let exit = evidence
+    let mut unlinked_exits = evidence
         .exits
         .iter()
-        .filter(|exit| matches!(exit.relation, PeerRelation::Only | PeerRelation::Unlinked))
-        .min_by_key(|exit| !exit.is_crash)?;
+        .filter(|exit| matches!(exit.relation, PeerRelation::Only | PeerRelation::Unlinked));
+    let first_crash = unlinked_exits.clone().find(|exit| exit.is_crash);
+    let exit = first_crash.or_else(|| unlinked_exits.next())?;
 
     // A request that is stuck in a running node explains a time-out better, unless the test was
     // polling.
@@ -243,10 +244,10 @@ fn find_missed_unlinked_exit(evidence: &Evidence) -> Option<&Exit> {
     is_missed.then_some(exit)
 }
 
-/// Inserts the exit of an unlinked peer before the stalls and before that peer's other defects.
+/// Inserts the exit of an unlinked peer before the first defect that is a stall or is on that peer.
 ///
-/// The test might not be using the peer, so the exit follows the definite findings on the test's
-/// own nodes, as far as they precede the first stall.
+/// The defects before that position are definite findings on other nodes. They stay ahead of the
+/// exit, because the test might not be using the unlinked peer at all.
 fn insert_unlinked_exit(defects: &mut Vec<Finding>, exit: &Exit) {
     let position = defects
         .iter()

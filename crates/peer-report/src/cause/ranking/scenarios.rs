@@ -79,9 +79,9 @@ fn an_old_panic_heads_any_failure() {
 
 #[test]
 fn a_panic_is_a_bystander_from_ten_replies_on() {
-    let after = |replies| {
+    let after = |later_replies| {
         let panics = vec![Panic {
-            later_replies: replies,
+            later_replies,
             ..panic("a", 1, 0, PanicRole::Original)
         }];
         listed(&Evidence {

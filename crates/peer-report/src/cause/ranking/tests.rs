@@ -140,10 +140,10 @@ fn an_open_request_does_not_hide_where_the_test_waits() {
 
 #[test]
 fn a_cycle_with_a_way_out_is_a_proof_only_if_something_suffers_from_it() {
-    let class = |cycle, has_waited| {
+    let class = |cycle, has_timed_out| {
         let mut evidence = Evidence::default();
         evidence.hang.cycles = vec![cycle];
-        evidence.symptom.has_timed_out = has_waited;
+        evidence.symptom.has_timed_out = has_timed_out;
         head(&evidence).map(|(class, _)| class)
     };
 

@@ -211,6 +211,7 @@ impl Header {
             return false;
         }
         if word.is_class {
+            // `UserWarning: ..` states a level, unless it continues a sentence.
             return after.starts_with(": ") && self.previous != WordKind::Ordinary;
         }
 
@@ -220,11 +221,13 @@ impl Header {
             || begins_with_divider(after)
             || word.ends_brackets();
         if word.is_in_capitals() {
-            // An ordinary word after a time names a logger. Without a time, it begins a sentence.
-            return is_punctuated || self.previous != WordKind::Ordinary || self.has_digit;
+            // In `no ERROR so far`, the ordinary word before the level word begins a sentence. In
+            // `10:00:00 kv ERROR ..`, such a word follows a time, and so names a logger.
+            let continues_sentence = self.previous == WordKind::Ordinary && !self.has_digit;
+            return is_punctuated || !continues_sentence;
         }
 
-        // The beginning of `shard s1 error: no disk` is not a header, so its wording decides.
+        // `shard s1 error: no disk` has no header. The module `wording` finds its level instead.
         let follows_word = word
             .before_token
             .trim_end()
@@ -247,9 +250,10 @@ impl Header {
         first: &LevelWord<'a>,
         tokens: Tokens<'a>,
     ) -> Option<LevelWord<'a>> {
+        // A word in capitals is never taken for a logger. Nor is a word before a colon, because
         // `error: DEBUG must be off` has only one level.
-        let is_final = first.is_in_capitals() || first.after().starts_with(": ");
-        if is_final || first.level == WrittenLevel::Info {
+        let is_certainly_level = first.is_in_capitals() || first.after().starts_with(": ");
+        if is_certainly_level || first.level == WrittenLevel::Info {
             return None;
         }
 
@@ -269,22 +273,26 @@ impl Header {
         let ([sign] | [sign, b'!']) = *token.text.as_bytes() else {
             return None;
         };
-        if token.name.is_some() || !self.has_digit || self.ordinary_words > 0 {
+        let follows_time = self.has_digit && self.ordinary_words == 0;
+        if token.name.is_some() || !follows_time {
             return None;
         }
 
         let is_digit = |c: char| c.is_ascii_digit();
         let (level, message) = if let Some(message) = token.after.strip_prefix(" | ") {
+            // etcd before 3.5 writes `C | ..`.
             (WrittenLevel::from_letter(sign)?, message)
         } else if token.text.ends_with('!') {
+            // Telegraf writes `E! ..`.
             (WrittenLevel::from_letter(sign)?, token.after)
         } else if token.before.ends_with('[') && sign != b'C' {
-            // `[C]` is more likely the third node of a cluster.
+            // Gitea writes `[E] ..`. But `[C]` is more likely the third node of a cluster.
             (
                 WrittenLevel::from_letter(sign)?,
                 token.after.strip_prefix(']')?,
             )
         } else if self.previous == WordKind::Label && token.before.trim_end().ends_with(is_digit) {
+            // Redis writes a mark directly after the time: `13:31:49.570 # ..`.
             (WrittenLevel::from_redis_mark(sign)?, token.after)
         } else {
             return None;

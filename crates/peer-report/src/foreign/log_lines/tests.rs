@@ -388,9 +388,9 @@ fn the_output_of_real_programs_has_its_levels_and_messages() {
     assert!(!samples.is_empty());
 
     for sample in samples {
-        let logged = ParsedLine::parse(&sample.line);
-        assert_eq!(logged.level, sample.level, "{}", sample.line);
-        assert_eq!(logged.message, sample.message, "{}", sample.line);
+        let parsed = ParsedLine::parse(&sample.line);
+        assert_eq!(parsed.level, sample.level, "{}", sample.line);
+        assert_eq!(parsed.message, sample.message, "{}", sample.line);
     }
 }
 
@@ -400,9 +400,9 @@ fn a_line_that_is_cut_or_has_a_wide_character_anywhere_is_parsed() {
         for (at, _) in line.char_indices().take(80) {
             let (start, end) = line.split_at(at);
             for changed in [start, end, &format!("{start}€{end}")] {
-                let logged = ParsedLine::parse(changed);
+                let parsed = ParsedLine::parse(changed);
                 assert!(
-                    logged.level == LogLevel::Info || !logged.message.is_empty(),
+                    parsed.level == LogLevel::Info || !parsed.message.is_empty(),
                     "{changed}"
                 );
             }
@@ -422,9 +422,9 @@ fn lines_that_differ_only_in_a_number_keep_their_levels_when_grouped() {
         ["jobs failed: 0", "jobs failed: 3"],
         ["E1 10:00:00 up", "E0103 10:00:00 up"],
     ] {
-        let sorted = log_groups::classify(lines.into_iter());
-        assert_eq!(sorted[0].level, LogLevel::Info, "{}", lines[0]);
-        assert_eq!(sorted[1].level, LogLevel::Error, "{}", lines[1]);
+        let classes = log_groups::classify(lines.into_iter());
+        assert_eq!(classes[0].level, LogLevel::Info, "{}", lines[0]);
+        assert_eq!(classes[1].level, LogLevel::Error, "{}", lines[1]);
     }
 }
 

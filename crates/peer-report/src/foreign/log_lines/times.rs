@@ -44,6 +44,7 @@ fn skip_time(text: &str) -> &str {
             stamps += 1;
             after_time = rest;
         } else if stamps > 0 {
+            // After a stamp, the time goes on only with a zone, or the year that its date lacks.
             if lacks_year && is_year(word) {
                 lacks_year = false;
             } else if !is_zone(word) {
@@ -51,6 +52,7 @@ fn skip_time(text: &str) -> &str {
             }
             after_time = rest;
         } else if is_calendar_word(word) {
+            // This branch and the next two read the words of a date before the first stamp.
             lacks_year = true;
         } else if is_year(word) {
             lacks_year = false;
@@ -102,6 +104,7 @@ fn is_year(word: &str) -> bool {
     word.len() == 4 && word.starts_with("20") && is_number(word)
 }
 
+/// Whether a word is a time zone such as `UTC`, `+0100` or `+01:00`, or is `AM` or `PM`.
 fn is_zone(word: &str) -> bool {
     match word.as_bytes() {
         b"UTC" | b"GMT" | b"AM" | b"PM" => true,

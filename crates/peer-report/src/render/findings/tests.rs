@@ -164,7 +164,11 @@ fn a_request_has_its_port_and_its_times() {
 
 #[test]
 fn a_wait_of_the_test_says_where_it_leads() {
-    let absent = |call| Finding::AbsentFromBarrier(NodeId::named("a"), "go".to_owned(), call);
+    let absent = |call| Finding::AbsentFromBarrier {
+        node: NodeId::named("a"),
+        barrier: "go".to_owned(),
+        call,
+    };
     for (finding, expected) in [
         (
             Finding::Call(call("a", 1)),
@@ -191,14 +195,14 @@ fn a_panic_among_other_findings_has_its_age_and_its_other_nodes() {
         ..samples::panic("a", 1, 0, PanicRole::Original)
     });
     let line = render_finding(&old, EventAge::Omitted);
-    let others = vec![NodeId::named("b")];
+    let other_nodes = vec![NodeId::named("b")];
     let expected = format!(
         "{line} (5.5s before the failure)\n  and {}: `b`\n",
-        more_nodes(&others)
+        more_nodes(&other_nodes)
     );
     let proofs = vec![MergedFinding {
         finding: old,
-        other_nodes: others,
+        other_nodes,
     }];
     let paths = vec![on_one_node(Finding::Call(call("a", 2)))];
     assert_eq!(

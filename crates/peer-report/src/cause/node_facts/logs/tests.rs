@@ -41,8 +41,13 @@ fn listed(output: &Lines<'_>, exceptions: &Lines<'_>) -> LogFacts {
         claims: &["my_database".to_owned()],
         connections: &[],
     };
-    let until = Duration::from_secs(10);
-    LogFacts::collect(sessions, &to_lines(output), &to_lines(exceptions), until)
+    let failed_at = Duration::from_secs(10);
+    LogFacts::collect(
+        sessions,
+        &to_lines(output),
+        &to_lines(exceptions),
+        failed_at,
+    )
 }
 
 fn texts(facts: &LogFacts) -> Vec<&str> {
