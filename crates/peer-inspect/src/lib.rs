@@ -35,8 +35,8 @@ pub use crash_watch::{CheckDepth, Condition, CrashWatch, Tracing, is_traceable};
 pub use elf::Elf;
 #[cfg(not(stacks))]
 pub use none::{
-    BlockedStack, OwnFuture, OwnStack, OwnThread, Sample, Stacks, Watch, count_replies, describe,
-    may_hang, of_crash, place_of_main, replies,
+    BlockedStack, OwnFuture, OwnStack, OwnThread, Sample, Stacks, Watch, count_replies,
+    describe_crash, locate_main_thread, may_hang, replies, sample_crash,
 };
 #[cfg(exec)]
 pub use os::process::process_start_time;

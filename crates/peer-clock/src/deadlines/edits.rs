@@ -1,7 +1,7 @@
 //! The changes that the tracer makes to the system calls of a node.
 //!
-//! Each change is an [`SyscallEditor`] for one thread. Its `edit` returns whether it wants to see further
-//! calls of that thread.
+//! Each change is a [`SyscallEditor`] for one thread. Its `edit` returns whether it wants to see
+//! further calls of that thread.
 
 use std::io;
 use std::sync::atomic::Ordering::SeqCst;

@@ -53,6 +53,7 @@ impl CrashEvidence {
                 self.record_exit(stop);
                 self.latest_deliveries.remove(&stop.tid);
             }
+            // The evidence so far belongs to the previous program.
             StopCause::Exec => *self = Self::default(),
             _ => {}
         }

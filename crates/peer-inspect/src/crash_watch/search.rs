@@ -73,7 +73,8 @@ impl HandlerSearch {
                 .first()
                 .is_some_and(|first| self.is_previous(*first));
             let registers = self.blocked_registers(tid, deadline);
-            match registers.map(|registers| self.examine(tid, registers)) {
+            let result_if_blocked = registers.map(|registers| self.examine(tid, registers));
+            match result_if_blocked {
                 Some(found @ HandlerSearchResult::Found(_)) if !is_previous_unclear => {
                     return found;
                 }
@@ -152,10 +153,18 @@ impl HandlerSearch {
             return false;
         }
 
-        // Without tracing, a running thread cannot be examined, so use its signal mask to decide
+        let Some(status) = ThreadStatus::read(tid) else {
+            // The thread has ended.
+            return false;
+        };
+        if self.may_trace {
+            // The thread could not be stopped this time, so nothing shows that it has left.
+            return true;
+        }
+
+        // Without tracing, a running thread can never be examined, so its signal mask decides
         // whether it is in a handler.
-        ThreadStatus::read(tid)
-            .is_some_and(|status| self.may_trace || status.blocks_any(&CRASH_SIGNALS))
+        status.blocks_any(&CRASH_SIGNALS)
     }
 
     /// Returns the registers of a thread if it is blocked in a system call. If tracing is not

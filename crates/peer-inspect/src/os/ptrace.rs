@@ -234,6 +234,8 @@ impl Stop {
     /// a signal handler.
     pub(crate) fn fault_address(&self) -> Option<u64> {
         let info = signal_info(self.tid)?;
+        // A signal from a process has a code of 0 or less. The codes between that and `SI_KERNEL`
+        // name kinds of faults, such as `SEGV_MAPERR`.
         let has_address = (1..libc::SI_KERNEL).contains(&info.si_code);
         if !has_address {
             return None;

@@ -11,8 +11,8 @@ use peer_base::diag::node_id::NodeId;
 use peer_base::diag::stack_frame::StackFrame;
 use peer_base::diag::user_frames;
 
-/// The number of a node's threads and tasks for each value of [`Actor::spawned`]. Running tasks are
-/// counted too.
+/// The number of a node's threads and tasks for each value of [`Actor::spawn_id`]. Running tasks
+/// are counted too.
 pub(super) type SpawnCounts = HashMap<u64, usize>;
 
 /// A participant in the wait-for graph. It is a thread that runs user code, one branch of a task

@@ -8,9 +8,9 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{Deadline, UNLIMITED};
 
 use super::memory::Memory;
-use super::module;
+use super::module::{self, LoadedExecutable};
 use super::sample::Sample;
-use super::tasks::{Task, TaskTypes, Tasks};
+use super::tasks::{Task, TaskReader, TaskTypes};
 
 /// The tasks of this process. They are searched only once.
 struct OwnTasks {
@@ -33,7 +33,7 @@ pub fn tasks(input: &[u8]) {
 
     for task in &own.tasks {
         let memory = own_memory().with_garbage(task.address, offset, garbage);
-        let reader = Tasks {
+        let reader = TaskReader {
             types: own.types,
             memory: &memory,
             image: own.image.clone(),
@@ -44,9 +44,9 @@ pub fn tasks(input: &[u8]) {
 
 fn find_own_tasks() -> OwnTasks {
     let sample = Sample::without_threads(std::process::id()).expect("a sample of this process");
-    let (module, image) = module::executable(&sample).expect("its executable");
-    let reader = Tasks {
-        types: module.tasks(),
+    let LoadedExecutable { module, image } = module::executable(&sample).expect("its executable");
+    let reader = TaskReader {
+        types: module.task_types(),
         memory: &own_memory(),
         image,
     };
@@ -60,12 +60,12 @@ fn find_own_tasks() -> OwnTasks {
     );
 
     OwnTasks {
-        types: module.tasks(),
+        types: module.task_types(),
         image: reader.image,
         tasks,
     }
 }
 
 fn own_memory() -> Memory {
-    Memory::of(std::process::id()).expect("the memory of this process")
+    Memory::open(std::process::id()).expect("the memory of this process")
 }

@@ -9,10 +9,11 @@ use peer_base::util::timeouts::{Deadline, THREAD_STOP_TIMEOUT};
 
 use super::code::names::LineScope;
 use super::memory::Memory;
+use super::module::{self, LoadedExecutable};
 use super::sample::{self, Sample};
+use super::symbolize;
 use super::tasks::TaskReader;
 use super::thread::Thread;
-use super::{module, symbolize};
 use crate::os;
 use crate::os::stack_copy::ThreadSample;
 
@@ -34,15 +35,15 @@ pub fn locate_main_thread(pid: u32) -> Option<String> {
 
 /// Returns the source location of the future for which `thread` waits in `block_on`.
 fn locate_awaited_future(pid: u32, sample: &Sample, thread: &Thread) -> Option<String> {
-    let (module, image) = module::executable(sample)?;
+    let LoadedExecutable { module, image } = module::executable(sample)?;
     let memory = Memory::open(pid).ok()?;
-    let tasks = TaskReader {
+    let task_reader = TaskReader {
         types: module.task_types(),
         memory: &memory,
         image,
     };
 
-    let future = tasks.read(tasks.find_block_on_future(thread)?);
+    let future = task_reader.read(task_reader.find_block_on_future(thread)?);
     user_frames::format_location(&future.branches.first()?.frames)
 }
 
@@ -108,14 +109,14 @@ impl OwnFuture {
     pub fn trace(self) -> Option<UserTrace> {
         let pid = std::process::id();
         let sample = Sample::without_threads(pid).ok()?;
-        let (module, image) = module::executable(&sample)?;
-        let tasks = TaskReader {
+        let LoadedExecutable { module, image } = module::executable(&sample)?;
+        let task_reader = TaskReader {
             types: module.task_types(),
             memory: &Memory::open(pid).ok()?,
             image,
         };
 
-        let future = tasks.read(tasks.find_boxed_future(self.0)?);
+        let future = task_reader.read(task_reader.find_boxed_future(self.0)?);
         future
             .branches
             .iter()

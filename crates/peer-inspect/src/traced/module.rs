@@ -51,6 +51,15 @@ impl FileId {
     }
 }
 
+/// Which line tables a module must have.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LineCheck {
+    /// Any line tables will do. This check is cheap.
+    Any,
+    /// They must cover `main`. This check parses debug information.
+    OfMain,
+}
+
 static LOADED_MODULES: Mutex<Vec<(FileId, &'static Module)>> = Mutex::new(Vec::new());
 
 impl Module {
@@ -126,16 +135,19 @@ impl Module {
         })
     }
 
-    /// Returns whether the module is a Rust program without line tables. If `checks_main` is set,
-    /// also returns true for a Rust program that has line tables, but none for `main`. That check
-    /// parses debug information.
-    pub(super) fn lacks_lines(&'static self, checks_main: bool) -> bool {
+    /// Returns whether the module is a Rust program that lacks line tables.
+    pub(super) fn lacks_lines(&'static self, check: LineCheck) -> bool {
         if !self.is_rust() {
             return false;
         }
 
         let has_line_tables = self.object.section_by_name(".debug_line").is_some();
-        !has_line_tables || (checks_main && self.frame_names().lock().build_directory.is_none())
+        if !has_line_tables {
+            return true;
+        }
+
+        // The build directory is known exactly if the debug information covers `main`.
+        check == LineCheck::OfMain && self.frame_names().lock().build_directory.is_none()
     }
 
     pub(super) fn is_rust(&self) -> bool {
@@ -158,9 +170,16 @@ impl Module {
     }
 }
 
-/// Returns the executable of a sampled process, and its address range in that process. The range
-/// starts at the load base.
-pub(super) fn executable(sample: &Sample) -> Option<(&'static Module, Range<u64>)> {
+/// The executable of a process, and where it is loaded.
+#[derive(Clone)]
+pub(super) struct LoadedExecutable {
+    pub(super) module: &'static Module,
+    /// The executable's address range in the process, starting at its load base.
+    pub(super) image: Range<u64>,
+}
+
+/// Returns the executable of a sampled process.
+pub(super) fn executable(sample: &Sample) -> Option<LoadedExecutable> {
     let mapping =
         code_mappings(&sample.maps).find(|mapping| mapping.path == sample.executable.path)?;
     let module = mapping.load_module(sample)?;
@@ -171,7 +190,8 @@ pub(super) fn executable(sample: &Sample) -> Option<(&'static Module, Range<u64>
         .map(|segment| segment.address().saturating_add(segment.size()))
         .max()?;
     let base = mapping.load_base(module)?;
-    Some((module, base..base.checked_add(size)?))
+    let image = base..base.checked_add(size)?;
+    Some(LoadedExecutable { module, image })
 }
 
 /// An executable segment of a file, as mapped into a process.

@@ -17,17 +17,19 @@ use peer_base::util::timeouts;
 
 use super::code::names::LineScope;
 use super::hangs::findings::Findings;
-use super::hangs::graph::NodeState;
+use super::hangs::graph::{ActorId, NodeState};
 use super::hangs::inspect::Inspection;
+use super::hangs::listing;
+use super::hangs::missing::{self, CountedNode};
 use super::hangs::requests::{self, Framing, TestConnections};
-use super::hangs::{listing, missing};
+use super::module::{self, LoadedExecutable};
 use super::progress::Baseline;
 use super::sample::Sample;
+use super::symbolize;
 use super::thread::Thread;
 use super::traffic::connections::TrackedConnection;
 use super::traffic::snapshots::PastState;
 use super::traffic::unanswered;
-use super::{module, symbolize};
 use crate::view::{NodeStacks, ObservedConnection, RemoteFunctionPaths};
 
 pub(super) struct SampledNode {
@@ -112,7 +114,7 @@ impl SampledNodes {
 
         let nodes = self.inspect_in_parallel(past.as_ref(), scan_time);
         let framings: Vec<Framing> = nodes.iter().map(InspectedNode::framing).collect();
-        let clients = TestConnections {
+        let test_connections = TestConnections {
             connections: &connections,
             framings: &framings,
             period,
@@ -122,14 +124,14 @@ impl SampledNodes {
         let present_states: Vec<_> = nodes.iter().map(InspectedNode::present_state).collect();
         let mut analysis = Analysis {
             states: present_states.clone(),
-            findings: Findings::analyse(&present_states, clients, functions),
+            findings: Findings::analyse(&present_states, test_connections, functions),
             age: None,
         };
         if let Some(past) = &past
-            && nodes.iter().any(InspectedNode::has_past_actors)
+            && nodes.iter().any(InspectedNode::has_earlier_actors)
         {
             let states: Vec<_> = nodes.iter().map(|node| node.past_state(past)).collect();
-            let mut findings = Findings::analyse(&states, clients, functions);
+            let mut findings = Findings::analyse(&states, test_connections, functions);
             let present_hang = &analysis.findings.hang;
 
             if is_past_more_revealing(&findings.hang, present_hang) {
@@ -155,7 +157,7 @@ impl SampledNodes {
         self.results.get_or_init(|| InspectionResults {
             hang: analysis.findings.hang,
             nodes: listings,
-            connections: connections_to_nodes(&present_states, clients),
+            connections: connections_to_nodes(&present_states, test_connections),
         });
     }
 
@@ -166,9 +168,15 @@ impl SampledNodes {
         scan_time: Duration,
     ) -> Vec<InspectedNode<'_>> {
         let inspect = |node: &SampledNode, threads: &[Thread]| {
-            let process = node.pid.map(|pid| (pid, &node.baseline));
-            let heap_copy = past.and_then(|past| past.heap_copies.get(&node.pid?));
-            Inspection::collect((&node.sample, process), threads, heap_copy, scan_time)
+            let heap_copies = past.and_then(|past| past.heap_copies.get(&node.pid?));
+            Inspection::collect(
+                &node.sample,
+                node.pid,
+                &node.baseline,
+                threads,
+                heap_copies,
+                scan_time,
+            )
         };
 
         thread::scope(|scope| {
@@ -217,35 +225,38 @@ impl InspectedNode<'_> {
     }
 
     /// Whether the inspection has read the node's actors from an earlier heap copy, too.
-    fn has_past_actors(&self) -> bool {
+    fn has_earlier_actors(&self) -> bool {
         self.inspection.earlier_actors.is_some()
     }
 
     /// Returns the node's state in the `past` snapshot. Parts that the snapshot lacks are taken
     /// from the present state.
     fn past_state<'a>(&'a self, past: &'a PastState) -> NodeState<'a> {
-        let past_actors = self.inspection.earlier_actors.as_ref();
+        let earlier_actors = self.inspection.earlier_actors.as_ref();
         let past_sockets = self.sampled.pid.and_then(|pid| past.sockets.get(&pid));
         NodeState {
             id: &self.sampled.id,
-            actors: past_actors.unwrap_or(&self.inspection.actors),
+            actors: earlier_actors.unwrap_or(&self.inspection.actors),
             sockets: past_sockets.unwrap_or(&self.inspection.sockets),
         }
     }
 
     /// Infers from the node's executable how requests are framed on its connections.
     fn framing(&self) -> Framing {
-        let Some((module, _)) = module::executable(&self.sampled.sample) else {
+        let Some(LoadedExecutable { module, .. }) = module::executable(&self.sampled.sample) else {
             return Framing::Unknown;
         };
 
         if self.inspection.sockets.open.is_empty() {
+            // The node has no open connection, so the search through its symbols is skipped.
             Framing::Unknown
         } else if module.has_hyper() {
             Framing::Http2
         } else if module.is_rust() && self.inspection.is_complete() {
             Framing::Plain
         } else {
+            // A program in another language may speak HTTP/2 without hyper, and a stripped one does
+            // not show whether it has hyper.
             Framing::Unknown
         }
     }
@@ -267,12 +278,16 @@ impl InspectedNode<'_> {
     fn list_stacks(&self, index: usize, analysis: &Analysis<'_>) -> NodeStacks {
         let state = &analysis.states[index];
         let marks = &analysis.findings.marks;
-        let stacks = listing::group_stacks(&self.inspection, state.actors, |actor| {
-            marks.get(&(index, actor)).map_or(&[], Vec::as_slice)
+        let stacks = listing::group_stacks(&self.inspection, state.actors, |actor_index| {
+            let id = ActorId {
+                node: index,
+                index: actor_index,
+            };
+            marks.get(&id).map_or(&[], Vec::as_slice)
         });
 
         let age_note = match analysis.age {
-            Some(age) if self.has_past_actors() => Some(format!(
+            Some(age) if self.has_earlier_actors() => Some(format!(
                 "this node's async tasks are shown as they were {} before the failure",
                 timeouts::format_tenths(age)
             )),
@@ -283,7 +298,7 @@ impl InspectedNode<'_> {
         NodeStacks {
             node: state.id.name.to_string(),
             stacks,
-            is_rust: executable.is_some_and(|(module, _)| module.is_rust()),
+            is_rust: executable.is_some_and(|executable| executable.module.is_rust()),
             notes: self.inspection.notes.iter().cloned().collect(),
             unrecognised: self.inspection.unrecognised.clone(),
             copied: age_note,
@@ -298,7 +313,10 @@ fn find_missing_parties(nodes: &[InspectedNode<'_>]) -> Vec<MissingParties> {
         let siblings = by_executable
             .entry(&node.sampled.sample.executable.path)
             .or_default();
-        siblings.push((node.present_state(), &node.inspection.count_by_kind));
+        siblings.push(CountedNode {
+            state: node.present_state(),
+            counts: &node.inspection.count_by_kind,
+        });
     }
     missing::find_missing_parties(by_executable.values().map(Vec::as_slice))
 }
@@ -354,11 +372,11 @@ fn mark_past_requests(
         request.age = Some(age);
 
         // The request may be gone because it has been answered since the snapshot.
-        if let Some((port, waited)) = past.answered
-            && port == request.port
+        if let Some(answered) = past.answered
+            && answered.port == request.port
             && request.waited.is_none()
         {
-            request.waited = Some(waited);
+            request.waited = Some(answered.waited);
             request.is_answered = true;
         }
     }
@@ -378,12 +396,12 @@ fn mark_past_cycles(past_hang: &mut HangEvidence, present_hang: &HangEvidence, a
 /// Returns the connections of this process that lead to these nodes.
 fn connections_to_nodes(
     nodes: &[NodeState<'_>],
-    clients: TestConnections<'_>,
+    test_connections: TestConnections<'_>,
 ) -> Vec<ObservedConnection> {
-    clients
+    test_connections
         .connections
         .iter()
-        .filter_map(|connection| describe_connection(connection, nodes, clients))
+        .filter_map(|connection| describe_connection(connection, nodes, test_connections))
         .collect()
 }
 
@@ -391,18 +409,18 @@ fn connections_to_nodes(
 fn describe_connection(
     connection: &TrackedConnection,
     nodes: &[NodeState<'_>],
-    clients: TestConnections<'_>,
+    test_connections: TestConnections<'_>,
 ) -> Option<ObservedConnection> {
     let endpoint = connection.endpoint;
     let server_index = requests::find_server(nodes.iter().map(|node| node.sockets), endpoint)?;
-    let unanswered_since = clients
+    let unanswered_since = test_connections
         .last_request(connection, server_index, None)
         .and_then(|request| request.unanswered_since());
 
     Some(ObservedConnection {
         node: nodes[server_index].id.clone(),
         port: endpoint.remote.port(),
-        seen: connection.seen,
+        seen: [connection.first_seen_at, connection.last_seen_at],
         unanswered_since,
     })
 }

@@ -126,12 +126,14 @@ impl Stacks {
             .unwrap_or_default()
     }
 
-    /// Returns the directory in which the program of a node was compiled, if that is known.
+    /// Returns the directory in which the program of a node was compiled. The string is empty if
+    /// the program has no line tables that name the directory. Returns `None` if the node was not
+    /// sampled, or if its executable cannot be read.
     pub fn build_directory(&self, node: &str) -> Option<&'static str> {
         let mut nodes = self.0.nodes.iter();
         let sampled = nodes.find(|sampled| *sampled.id.name == *node)?;
-        let (module, _) = module::executable(&sampled.sample)?;
-        Some(module.build_directory())
+        let executable = module::executable(&sampled.sample)?;
+        Some(executable.module.build_directory())
     }
 
     /// Whether no node was sampled.

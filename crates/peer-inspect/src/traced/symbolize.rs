@@ -77,16 +77,16 @@ struct Symbolizer {
 impl Symbolizer {
     fn symbolize(&mut self, thread: &ThreadSample) -> Thread {
         let stack = self.unwinder.unwind(thread, &mut self.unwind_cache);
-        let mut calls: Vec<PhysicalFrame> = stack
+        let mut physical_frames: Vec<PhysicalFrame> = stack
             .frames
             .iter()
             .filter_map(|frame| self.physical_frame(frame))
             .collect();
 
-        if self.scope == LineScope::UserCode && is_idle(&calls) {
+        if self.scope == LineScope::UserCode && is_idle(&physical_frames) {
             return Thread {
                 tid: thread.tid,
-                physical_frames: calls,
+                physical_frames,
                 ..Thread::default()
             };
         }
@@ -97,9 +97,11 @@ impl Symbolizer {
             // The last frame is the function into which the others were inlined.
             if let Some(function) = source_frames.last()
                 && function.is_user_code()
-                && let Some(call) = calls.iter_mut().find(|call| is_same_frame(call, raw_frame))
+                && let Some(physical) = physical_frames
+                    .iter_mut()
+                    .find(|physical| is_same_frame(physical, raw_frame))
             {
-                call.user_line = function.location.as_ref().map(|location| location.line);
+                physical.user_line = function.location.as_ref().map(|location| location.line);
             }
             frames.extend(source_frames);
         }
@@ -109,7 +111,7 @@ impl Symbolizer {
             frames,
             stack_pointer: thread.start,
             is_guessed: stack.is_guessed,
-            physical_frames: calls,
+            physical_frames,
             futex: thread.registers.futex,
             stack_words: split_into_words(&thread.stack),
         }
@@ -132,7 +134,8 @@ impl Symbolizer {
             address,
             start_in_file: symbol.start,
             user_line: None,
-            registers: [frame.stack_pointer, frame.frame_pointer],
+            stack_pointer: frame.stack_pointer,
+            frame_pointer: frame.frame_pointer,
         })
     }
 
@@ -146,15 +149,17 @@ impl Symbolizer {
     }
 }
 
-fn is_same_frame(call: &PhysicalFrame, frame: &RawFrame) -> bool {
-    call.address == frame.address && call.registers == [frame.stack_pointer, frame.frame_pointer]
+fn is_same_frame(physical: &PhysicalFrame, raw: &RawFrame) -> bool {
+    physical.address == raw.address
+        && physical.stack_pointer == raw.stack_pointer
+        && physical.frame_pointer == raw.frame_pointer
 }
 
 /// Whether the symbol names alone show that a thread runs no user code. That is so if all its
 /// functions belong to libraries, and one of them waits for work. A wait does not count if it has
 /// called a function that may run user code.
-fn is_idle(calls: &[PhysicalFrame]) -> bool {
-    let functions = calls.iter().map(|call| call.function.as_str());
+fn is_idle(physical_frames: &[PhysicalFrame]) -> bool {
+    let functions = physical_frames.iter().map(|frame| frame.function.as_str());
     functions.clone().all(is_library_function)
         && functions
             .take_while(|function| !may_run_user_code(function))

@@ -87,8 +87,12 @@ pub(super) struct TaskTypes {
 }
 
 impl TaskTypes {
-    /// `root` is the directory in which the executable was compiled.
-    pub(super) fn new(symbols: &Symbols, units: &'static Units, root: &'static str) -> Self {
+    /// `build_directory` is the directory in which the executable was compiled.
+    pub(super) fn new(
+        symbols: &Symbols,
+        units: &'static Units,
+        build_directory: &'static str,
+    ) -> Self {
         let tokio_functions = Vec::from_iter(symbols.mangled_paths(Some(tokio::CRATE)));
 
         let mut types = Types::new(DebugInfo::new(units));
@@ -102,7 +106,7 @@ impl TaskTypes {
             .collect();
 
         Self {
-            plans: Plans::new(types, root),
+            plans: Plans::new(types, build_directory),
             stacks: InternedStacks::new(),
             variables: HashMap::new(),
             layouts,
@@ -311,8 +315,8 @@ impl<'a> TaskReader<'a> {
         let pinned = thread
             .physical_frames
             .iter()
-            .filter(|call| call.function.contains("::block_on"))
-            .find_map(|call| self.find_variable(call, "Pin<&mut "))?;
+            .filter(|frame| frame.function.contains("::block_on"))
+            .find_map(|frame| self.find_variable(frame, "Pin<&mut "))?;
 
         let plan = self.types.lock().plans.get(pinned.type_id, Role::Awaited);
         Some(Task::from_bare_future(pinned.address, plan))
@@ -320,37 +324,38 @@ impl<'a> TaskReader<'a> {
 
     /// Returns the future behind the pointer to a trait object that is stored at `address`.
     pub(super) fn find_boxed_future(&self, address: u64) -> Option<Task> {
+        // Such a pointer has two words: the address of the value, and that of its vtable.
         let future = self.read_word(address);
-        let vtable = self.read_word(address + POINTER_SIZE);
+        let vtable = self.read_word(address + POINTER_SIZE)?;
 
-        let vtable = self.to_file_address(vtable?)?;
-        let plan = self.types.lock().plans.for_trait_object(vtable)?;
+        let vtable_in_file = self.to_file_address(vtable)?;
+        let plan = self.types.lock().plans.for_trait_object(vtable_in_file)?;
         Some(Task::from_bare_future(future?, plan))
     }
 
-    /// Returns the value of a local pointer variable in the stack frame `call`. The variable's type
+    /// Returns the value of a local pointer variable in a stack frame. The variable's type
     /// name must start with `type_prefix`.
     pub(super) fn read_local_pointer(
         &self,
-        call: &PhysicalFrame,
+        frame: &PhysicalFrame,
         type_prefix: &str,
     ) -> Option<u64> {
-        let variable = self.find_variable(call, type_prefix)?;
+        let variable = self.find_variable(frame, type_prefix)?;
         self.read_word(variable.address)
     }
 
-    fn find_variable(&self, call: &PhysicalFrame, type_prefix: &str) -> Option<LocatedVariable> {
+    fn find_variable(&self, frame: &PhysicalFrame, type_prefix: &str) -> Option<LocatedVariable> {
         let debug_info = &mut self.types.lock().plans.types.debug_info;
-        variables::find_by_type(debug_info, call, self.image.start, type_prefix)
+        variables::find_by_type(debug_info, frame, self.image.start, type_prefix)
     }
 
     /// Returns the resources held by the local variables of the user functions on a thread's stack.
     pub(super) fn read_holdings(&self, thread: &Thread) -> Vec<Holding> {
         let types = &mut *self.types.lock();
         let mut holdings = Vec::new();
-        for call in &thread.physical_frames {
-            if call.user_line.is_some() && self.image.contains(&call.address) {
-                self.add_holdings_of_frame(types, call, &mut holdings);
+        for frame in &thread.physical_frames {
+            if frame.user_line.is_some() && self.image.contains(&frame.address) {
+                self.add_holdings_of_frame(types, frame, &mut holdings);
             }
         }
         holdings
@@ -359,22 +364,22 @@ impl<'a> TaskReader<'a> {
     fn add_holdings_of_frame(
         &self,
         types: &mut TaskTypes,
-        call: &PhysicalFrame,
+        frame: &PhysicalFrame,
         holdings: &mut Vec<Holding>,
     ) {
         let load_base = self.image.start;
         let plans = &mut types.plans;
         let variables = types
             .variables
-            .entry(call.address - load_base)
+            .entry(frame.address - load_base)
             .or_insert_with(|| {
-                Variable::all_in_scope(&mut plans.types.debug_info, call, load_base)
+                Variable::all_in_scope(&mut plans.types.debug_info, frame, load_base)
                     .unwrap_or_default()
             });
 
         for variable in variables {
             let mut memory = self.memory.reader();
-            let Some(address) = variable.address(call, &mut memory) else {
+            let Some(address) = variable.address(frame, &mut memory) else {
                 continue;
             };
             let plan = plans.get(variable.type_id, Role::Owned);

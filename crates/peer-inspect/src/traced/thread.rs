@@ -25,7 +25,7 @@ pub(super) struct Thread {
     pub(super) futex: Option<u64>,
     /// The contents of the thread's stack, as 64-bit words.
     pub(super) stack_words: Vec<u64>,
-    /// The address of the first element of `words`.
+    /// The address of the first element of `stack_words`.
     pub(super) stack_pointer: u64,
     /// Whether the frame pointer is a guess. The innermost frames may then include a call that has
     /// already returned.
@@ -44,8 +44,8 @@ pub(super) struct PhysicalFrame {
     pub(super) start_in_file: u64,
     /// The current source line, if the function is user code.
     pub(super) user_line: Option<u32>,
-    /// The stack pointer and the frame pointer.
-    pub(super) registers: [u64; 2],
+    pub(super) stack_pointer: u64,
+    pub(super) frame_pointer: u64,
 }
 
 impl Thread {
@@ -67,14 +67,14 @@ impl Thread {
     pub(super) fn is_in(&self, path: &str) -> bool {
         self.physical_frames
             .iter()
-            .any(|call| call.function.contains(path))
+            .any(|frame| frame.function.contains(path))
     }
 
     /// Whether the thread's stack contains a function from the given module of this library.
     pub(super) fn is_in_own_module(&self, module: &str) -> bool {
         self.physical_frames
             .iter()
-            .any(|call| own_code::mentions(&call.function, module))
+            .any(|frame| own_code::mentions(&frame.function, module))
     }
 
     /// Whether the thread runs a closure that the origin has sent.
@@ -84,8 +84,8 @@ impl Thread {
 
     /// Converts the thread to an actor. Returns `None` if the thread runs no user code.
     pub(super) fn to_actor(&self) -> Option<Actor> {
-        let innermost_user_frame = self.frames.iter().position(StackFrame::is_user_code)?;
-        let (library_frames, outer_frames) = self.frames.split_at(innermost_user_frame);
+        let first_user_index = self.frames.iter().position(StackFrame::is_user_code)?;
+        let (library_frames, outer_frames) = self.frames.split_at(first_user_index);
 
         // The library function that the user code has called.
         let callee = library_frames.last();
@@ -98,10 +98,10 @@ impl Thread {
         let wait = callee.and_then(|callee| self.wait_in(&callee.function));
 
         let runs_closure = self.runs_closure();
-        let runtime_role = RuntimeRole::of(outer_frames);
+        let runtime_role = RuntimeRole::from_frames(outer_frames);
         // An async closure has a thread of its own, so it may block.
         let is_in_runtime = runtime_role == Some(RuntimeRole::PollsTask) && !runs_closure;
-        let spawned = if runtime_role.is_none() && !runs_closure {
+        let spawn_id = if runtime_role.is_none() && !runs_closure {
             self.outermost_user_function().unwrap_or(0)
         } else {
             0
@@ -113,7 +113,7 @@ impl Thread {
             waits: wait.into_iter().collect(),
             is_in_runtime,
             runs_closure,
-            spawn_id: spawned,
+            spawn_id,
             ..Actor::default()
         })
     }
@@ -123,7 +123,7 @@ impl Thread {
         let outermost = self
             .physical_frames
             .iter()
-            .rfind(|call| call.user_line.is_some())?;
+            .rfind(|frame| frame.user_line.is_some())?;
         Some(outermost.start_in_file)
     }
 
@@ -143,13 +143,12 @@ impl Thread {
         let Some(caller) = self
             .physical_frames
             .iter()
-            .find(|call| call.user_line.is_some())
+            .find(|frame| frame.user_line.is_some())
         else {
             return &[];
         };
 
-        let [caller_stack_pointer, _] = caller.registers;
-        let byte_count = caller_stack_pointer.saturating_sub(self.stack_pointer);
+        let byte_count = caller.stack_pointer.saturating_sub(self.stack_pointer);
         let word_count = byte_count as usize / size_of::<u64>();
         &self.stack_words[..self.stack_words.len().min(word_count)]
     }
@@ -216,7 +215,7 @@ enum RuntimeRole {
 impl RuntimeRole {
     /// Returns the role that the innermost of tokio's frames shows, or `None` if no frame shows
     /// one.
-    fn of(frames: &[StackFrame]) -> Option<Self> {
+    fn from_frames(frames: &[StackFrame]) -> Option<Self> {
         for frame in frames {
             if contains_any(&frame.function, &tokio::BLOCKING_FUNCTIONS) {
                 return Some(Self::MayBlock);
@@ -265,7 +264,8 @@ mod tests {
             address: 0,
             start_in_file: 0,
             user_line: None,
-            registers: [0; 2],
+            stack_pointer: 0,
+            frame_pointer: 0,
         }
     }
 

@@ -275,14 +275,14 @@ fn recover_frame_pointer(
 
     if let Some(frame_pointer) = derived_pointer {
         let frames = unwind_through_code(frame_pointer);
-        if Reach::of(&frames) > Reach::of(&best.frames) {
+        if Reach::from_frames(&frames) > Reach::from_frames(&best.frames) {
             best.frames = frames;
         }
     }
 
     for word in 0..FRAME_POINTER_GUESSES {
         let frames = unwind_through_code(stack_top + word * WORD_SIZE);
-        if Reach::of(&frames) > Reach::of(&best.frames) {
+        if Reach::from_frames(&frames) > Reach::from_frames(&best.frames) {
             best = UnwoundStack {
                 frames,
                 is_guessed: true,
@@ -304,7 +304,7 @@ enum Reach {
 }
 
 impl Reach {
-    fn of(frames: &[RawFrame]) -> Self {
+    fn from_frames(frames: &[RawFrame]) -> Self {
         match frames.last() {
             None => Self::NoFrames,
             Some(_) if frames.len() == MAX_FRAMES => Self::FrameLimit,

@@ -28,7 +28,7 @@ pub(super) struct TracingReasons {
     /// An observer that wants no more stops still sees those at which the threads are detached.
     observers: Vec<Observer>,
     /// Whether the process has a signal handler that could make a suspended system call fail. The
-    /// function `intercepted::guard` explains why that needs a tracer.
+    /// function `intercepted::guard_suspended_calls` explains why that needs a tracer.
     pub(super) is_guarded: bool,
 }
 

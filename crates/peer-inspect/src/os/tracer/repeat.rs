@@ -265,6 +265,7 @@ impl RepeatedCall {
     fn total_result(&self, result: i64) -> i64 {
         let transferred = self.transferred_bytes();
         if transferred > 0 {
+            // Like the kernel, report a partial transfer instead of the error that has ended it.
             transferred + result.max(0)
         } else if is_interruption(result) {
             INTERRUPTED

@@ -51,6 +51,7 @@ impl Tracee {
         }
     }
 
+    /// Ends the row of faults if the thread has had none since the previous round.
     pub(super) fn record_round(&mut self) {
         let has_new_faults = self.faults_in_a_row != self.faults_at_previous_round;
         if !has_new_faults {

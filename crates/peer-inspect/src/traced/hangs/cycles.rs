@@ -79,6 +79,7 @@ fn walk_to_cycle(
         current = find_waiter(stuck, holder.id)?;
     }
 
+    // The actor that was visited before is on this path, unless an earlier walk has visited it.
     let cycle_start = path.iter().position(|waiter| waiter.id == current.id)?;
     Some(path.split_off(cycle_start))
 }
@@ -104,7 +105,8 @@ fn has_idle_connection(graph: &WaitGraph<'_>, members: &[Waiter]) -> bool {
 }
 
 /// Returns the actors whose waits can never end, ordered by id. A wait with an escape, such as a
-/// timeout, still counts as endless if that escape is less than or equal to `ignored_escape`.
+/// timeout, still counts as endless if that escape is less than or equal to `ignored_escape`. The
+/// order is: no escape, `Timer`, `Other`.
 fn find_stuck_waiters(graph: &WaitGraph<'_>, ignored_escape: Option<CycleEscape>) -> Vec<Waiter> {
     let mut stuck = graph.waiters().to_vec();
     stuck.retain(|waiter| {

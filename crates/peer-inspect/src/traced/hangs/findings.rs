@@ -23,15 +23,15 @@ mod tests;
 #[derive(Default)]
 pub(crate) struct Findings {
     pub(crate) hang: HangEvidence,
-    /// The reasons why each actor is of interest, by the index of its node and its index within
-    /// that node. Each text completes the phrase "a task that ...".
-    pub(crate) marks: HashMap<(usize, usize), Vec<&'static str>>,
+    /// The reasons why each actor is of interest. Each text completes the phrase "a task
+    /// that ...".
+    pub(crate) marks: HashMap<ActorId, Vec<&'static str>>,
 }
 
 impl Findings {
     pub(crate) fn analyse(
         nodes: &[NodeState<'_>],
-        clients: TestConnections<'_>,
+        test_connections: TestConnections<'_>,
         functions: &RemoteFunctionPaths,
     ) -> Self {
         let graph = WaitGraph::new(nodes);
@@ -39,7 +39,7 @@ impl Findings {
 
         let mut findings = Self::default();
         findings.add_cycles(&chains);
-        findings.add_requests(&chains, clients);
+        findings.add_requests(&chains, test_connections);
         findings.add_calls(&chains, functions);
         findings.add_stalls_and_suspects(&chains);
         findings
@@ -52,8 +52,10 @@ impl Findings {
         }
     }
 
-    fn add_requests(&mut self, chains: &ChainFinder<'_>, clients: TestConnections<'_>) {
-        for request in clients.find_hung_requests(chains) {
+    /// Adds the unanswered requests. Later steps fill in what the graph does not show: the name of
+    /// the port, and whether a request is known only from an earlier snapshot.
+    fn add_requests(&mut self, chains: &ChainFinder<'_>, test_connections: TestConnections<'_>) {
+        for request in test_connections.find_hung_requests(chains) {
             let chain = self.mark_request_chain(request.followed);
             self.hang.requests.push(UnansweredRequest {
                 node: chains.graph.nodes[request.node].id.clone(),
@@ -151,7 +153,7 @@ impl Findings {
     }
 
     fn mark(&mut self, id: ActorId, reason: &'static str) {
-        let reasons = self.marks.entry((id.node, id.index)).or_default();
+        let reasons = self.marks.entry(id).or_default();
         if !reasons.contains(&reason) {
             reasons.push(reason);
         }

@@ -47,11 +47,11 @@ pub(crate) struct NodeState<'a> {
 
 /// Identifies an actor in the graph.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct ActorId {
+pub(crate) struct ActorId {
     /// The index of the actor's node.
-    pub(super) node: usize,
+    pub(crate) node: usize,
     /// The index of the actor within its node.
-    pub(super) index: usize,
+    pub(crate) index: usize,
 }
 
 /// Something that an actor can wait for. `node` is the index of the node that has it.

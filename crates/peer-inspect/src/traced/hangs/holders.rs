@@ -27,7 +27,7 @@ pub(super) struct ThreadReader<'a> {
     pub(super) memory: &'a Memory,
     pub(super) sockets: &'a Sockets,
     /// Reads local variables. Without it, only system calls and futexes are used.
-    pub(super) tasks: Option<&'a TaskReader<'a>>,
+    pub(super) task_reader: Option<&'a TaskReader<'a>>,
 }
 
 impl ThreadReader<'_> {
@@ -56,11 +56,13 @@ impl ThreadReader<'_> {
 
         // Skip a thread in `block_on`, because its future is read separately, as a task.
         if !only_awaits_future(actor)
-            && let Some(tasks) = self.tasks
+            && let Some(task_reader) = self.task_reader
         {
-            actor.holds.extend(tasks.read_holdings(thread));
+            actor.holds.extend(task_reader.read_holdings(thread));
         }
 
+        // A guard that was moved into the wait of a condition variable has released its lock, so
+        // the thread is not even a doubtful holder of that lock.
         let released = possibly_released_locks(actor, thread);
         actor.holds.retain(|holding| match holding {
             Holding::Doubtful(lock) => !released.contains(lock),
@@ -103,15 +105,15 @@ impl ThreadReader<'_> {
 
     /// If the thread is in a method of one of these types, returns the value that it was called on.
     fn read_self_argument(&self, thread: &Thread, type_paths: &[&str]) -> Option<Resource> {
-        let tasks = self.tasks?;
+        let task_reader = self.task_reader?;
         let type_path = type_paths.iter().find(|path| thread.is_in(path))?;
         let reference_type = format!("&{type_path}");
 
         thread
             .physical_frames
             .iter()
-            .filter(|call| call.function.contains(type_path))
-            .find_map(|call| tasks.read_local_pointer(call, &reference_type))
+            .filter(|frame| frame.function.contains(type_path))
+            .find_map(|frame| task_reader.read_local_pointer(frame, &reference_type))
             .map(Resource::Memory)
     }
 }

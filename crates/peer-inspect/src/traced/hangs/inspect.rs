@@ -4,7 +4,6 @@
 //! what those threads hold, and the tokio tasks. Threads and tasks are then watched for progress.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 use std::time::Duration;
 
 use peer_base::diag::libraries::{UnrecognisedItem, tokio};
@@ -14,7 +13,7 @@ use super::holders::{self, ThreadReader};
 use super::movement::{self, WatchedProcess, WatchedTask};
 use crate::traced::actor::{Actor, Progress, SpawnCounts};
 use crate::traced::memory::Memory;
-use crate::traced::module::{self, Module};
+use crate::traced::module::{self, LineCheck, LoadedExecutable};
 use crate::traced::progress::Baseline;
 use crate::traced::sample::Sample;
 use crate::traced::sockets::Sockets;
@@ -47,8 +46,7 @@ struct LocalNode<'a> {
     pid: u32,
     baseline: &'a Baseline,
     memory: Memory,
-    /// The node's executable, and its address range in the process.
-    executable: Option<(&'static Module, Range<u64>)>,
+    executable: Option<LoadedExecutable>,
     threads: &'a [Thread],
     /// The threads that run user code. They correspond to the first entries of the node's actors.
     user_threads: &'a [&'a Thread],
@@ -58,11 +56,13 @@ struct LocalNode<'a> {
 }
 
 impl Inspection {
-    /// Inspects a node, spending at most `budget` on reading tasks. `process` is given if the node
-    /// runs on this machine. `heap_copies` were taken while the test waited for an answer, and
-    /// reading them may take as long again.
+    /// Inspects a node, spending at most `budget` on reading tasks. `pid` is given if the node runs
+    /// on this machine. `heap_copies` were taken while the test waited for an answer, and reading
+    /// them may take as long again.
     pub(crate) fn collect(
-        (sample, process): (&Sample, Option<(u32, &Baseline)>),
+        sample: &Sample,
+        pid: Option<u32>,
+        baseline: &Baseline,
         threads: &[Thread],
         heap_copies: Option<&HeapCopies>,
         budget: Duration,
@@ -73,8 +73,13 @@ impl Inspection {
         let has_runtime = threads.iter().any(runs_nodes_runtime);
 
         let executable = module::executable(sample);
-        if let Some((module, _)) = &executable
-            && module.lacks_lines(has_user_threads)
+        let line_check = if has_user_threads {
+            LineCheck::OfMain
+        } else {
+            LineCheck::Any
+        };
+        if let Some(executable) = &executable
+            && executable.module.lacks_lines(line_check)
         {
             inspection.note(
                 "source lines are missing: build the program with `debug = true` and \
@@ -82,7 +87,7 @@ impl Inspection {
             );
         }
 
-        if let Some((pid, baseline)) = process {
+        if let Some(pid) = pid {
             inspection.sockets = Sockets::read(pid);
             match Memory::open(pid) {
                 Ok(memory) if has_runtime || has_user_threads => {
@@ -101,6 +106,7 @@ impl Inspection {
                 Err(error) if has_runtime => inspection.note(&format!(
                     "async tasks are missing: the memory of the node cannot be read: {error}"
                 )),
+                // A node without a runtime has no tasks that could be missing.
                 Ok(_) | Err(_) => {}
             }
         } else if has_runtime {
@@ -153,40 +159,44 @@ impl Inspection {
         heap_copies: Option<&HeapCopies>,
         budget: Duration,
     ) {
-        let tasks = self.load_types_if_needed(node);
-        let tasks = tasks.as_ref();
+        let task_reader = self.task_reader_if_needed(node);
+        let task_reader = task_reader.as_ref();
 
         let thread_reader = ThreadReader {
             pid: node.pid,
             memory: &node.memory,
             sockets: &self.sockets,
-            tasks,
+            task_reader,
         };
         for (thread, actor) in node.user_threads.iter().zip(&mut self.actors) {
             thread_reader.add_waits_and_holdings(actor, thread);
         }
 
-        let watched_tasks = match tasks {
-            Some(tasks) if node.has_runtime => self.read_tasks(tasks, node.user_threads, budget),
+        let watched_tasks = match task_reader {
+            Some(task_reader) if node.has_runtime => {
+                self.read_tasks(task_reader, node.user_threads, budget)
+            }
             _ => Vec::new(),
         };
-        self.count_spawned(&watched_tasks);
-        self.watch_progress(node, tasks, watched_tasks, budget);
+        self.count_kinds(&watched_tasks);
+        self.watch_progress(node, task_reader, watched_tasks, budget);
 
-        let Some(tasks) = tasks else { return };
+        let Some(task_reader) = task_reader else {
+            return;
+        };
         if let Some(heap_copies) = heap_copies {
             // The copies get a whole budget of their own. Most of the time goes into reading types,
             // and the types of a cancelled handler are first needed here.
-            self.read_heap_copies(tasks, heap_copies, node.user_threads, budget);
+            self.read_heap_copies(task_reader, heap_copies, node.user_threads, budget);
         }
         if node.has_runtime {
-            self.unrecognised = tasks.unrecognised();
+            self.unrecognised = task_reader.unrecognised();
         }
     }
 
     /// Returns a reader of typed values, unless the node has no tasks, sockets or contended threads
     /// that would need one.
-    fn load_types_if_needed<'a>(&self, node: &'a LocalNode<'_>) -> Option<TaskReader<'a>> {
+    fn task_reader_if_needed<'a>(&self, node: &'a LocalNode<'_>) -> Option<TaskReader<'a>> {
         let needs_types = node.has_runtime
             || !self.sockets.open.is_empty()
             || self.actors.iter().any(Actor::is_contended);
@@ -194,7 +204,7 @@ impl Inspection {
             return None;
         }
 
-        let (module, image) = node.executable.clone()?;
+        let LoadedExecutable { module, image } = node.executable.clone()?;
         Some(TaskReader {
             types: module.task_types(),
             memory: &node.memory,
@@ -204,7 +214,7 @@ impl Inspection {
 
     /// Counts the threads and tasks of each kind. This must precede the watching, which adds one
     /// actor for each branch of a task.
-    fn count_spawned(&mut self, watched_tasks: &[WatchedTask]) {
+    fn count_kinds(&mut self, watched_tasks: &[WatchedTask]) {
         let thread_kinds = self.actors.iter().map(|actor| actor.spawn_id);
         let task_kinds = watched_tasks.iter().map(|watched| watched.task.kind());
         for kind in thread_kinds.chain(task_kinds) {
@@ -216,7 +226,7 @@ impl Inspection {
     fn watch_progress(
         &mut self,
         node: &LocalNode<'_>,
-        tasks: Option<&TaskReader<'_>>,
+        task_reader: Option<&TaskReader<'_>>,
         watched_tasks: Vec<WatchedTask>,
         budget: Duration,
     ) {
@@ -225,7 +235,7 @@ impl Inspection {
             baseline: node.baseline,
             threads: node.threads,
             user_threads: node.user_threads,
-            tasks,
+            task_reader,
         };
         let time_limit = if node.is_stopped {
             Duration::ZERO
@@ -247,7 +257,7 @@ impl Inspection {
     /// running.
     fn read_tasks(
         &mut self,
-        tasks: &TaskReader<'_>,
+        task_reader: &TaskReader<'_>,
         user_threads: &[&Thread],
         budget: Duration,
     ) -> Vec<WatchedTask> {
@@ -256,7 +266,7 @@ impl Inspection {
         let search_deadline = Deadline::after(budget * 3 / 4);
         let read_deadline = Deadline::after(budget);
 
-        let found = self.find_tasks(tasks, user_threads, search_deadline);
+        let found = self.find_tasks(task_reader, user_threads, search_deadline);
         let has_search_timed_out = search_deadline.remaining().is_zero();
 
         let mut read = Vec::new();
@@ -265,7 +275,7 @@ impl Inspection {
                 break;
             }
             for &task in batch {
-                read.push(WatchedTask::new(task, tasks.read(task)));
+                read.push(WatchedTask::new(task, task_reader.read(task)));
             }
         }
         if has_search_timed_out || read.len() < found.len() {
@@ -286,7 +296,7 @@ impl Inspection {
     /// Returns the futures that threads run in `block_on`, followed by the spawned tasks.
     fn find_tasks(
         &mut self,
-        tasks: &TaskReader<'_>,
+        task_reader: &TaskReader<'_>,
         user_threads: &[&Thread],
         deadline: Deadline,
     ) -> Vec<Task> {
@@ -294,14 +304,14 @@ impl Inspection {
         let mut has_hidden_future = false;
         for (thread, actor) in user_threads.iter().zip(&self.actors) {
             if actor.is_in_block_on() {
-                match tasks.find_block_on_future(thread) {
+                match task_reader.find_block_on_future(thread) {
                     Some(future) => found.push(future),
                     None => has_hidden_future = true,
                 }
             }
         }
 
-        found.extend(tasks.find(deadline, &mut self.notes));
+        found.extend(task_reader.find(deadline, &mut self.notes));
 
         // Another note, such as one about missing debug information, may already give the reason.
         if has_hidden_future && self.notes.is_empty() {
@@ -317,7 +327,7 @@ impl Inspection {
     /// making progress.
     fn read_heap_copies(
         &mut self,
-        tasks: &TaskReader<'_>,
+        task_reader: &TaskReader<'_>,
         heap_copies: &HeapCopies,
         user_threads: &[&Thread],
         budget: Duration,
@@ -329,16 +339,16 @@ impl Inspection {
             );
             return;
         };
-        let older_tasks = tasks.with_memory(older);
-        let newer_tasks = tasks.with_memory(newer);
+        let older_reader = task_reader.with_memory(older);
+        let newer_reader = task_reader.with_memory(newer);
 
         // The threads were sampled only once, so the earlier state uses the current threads.
         let mut past = Self {
             actors: self.actors[..user_threads.len()].to_vec(),
             ..Self::default()
         };
-        for watched in past.read_tasks(&newer_tasks, user_threads, budget) {
-            let older_sample = older_tasks.read(watched.task);
+        for watched in past.read_tasks(&newer_reader, user_threads, budget) {
+            let older_sample = older_reader.read(watched.task);
             past.actors
                 .extend(watched.into_actors_compared_with(&older_sample));
         }

@@ -24,8 +24,31 @@ pub(crate) fn group_stacks<'a>(
     actors: &[Actor],
     marks_of: impl Fn(usize) -> &'a [&'static str],
 ) -> Vec<StackGroup> {
-    // Identical tasks share one allocation of frames, so thousands of them can be grouped by
-    // pointer, without comparing strings.
+    let mut groups = merge_equal_frames(group_by_shared_frames(actors, marks_of));
+
+    // The actors without user code are only counted.
+    for (kind, count) in [
+        ("thread", node.threads_without_user_code),
+        ("task", node.tasks_without_user_code),
+    ] {
+        if count > 0 {
+            groups.push(StackGroup {
+                kind,
+                count,
+                evidence: Vec::new(),
+                frames: Vec::new(),
+            });
+        }
+    }
+    groups
+}
+
+/// Groups the actors that have the same marks, and share one allocation of frames. Identical tasks
+/// share their frames, so thousands of them are grouped by pointer, without comparing strings.
+fn group_by_shared_frames<'a, 'm: 'a>(
+    actors: &'a [Actor],
+    marks_of: impl Fn(usize) -> &'m [&'static str],
+) -> impl Iterator<Item = IdenticalActors<'a>> {
     let mut by_pointer = HashMap::new();
     for (index, actor) in actors.iter().enumerate() {
         if actor.frames.is_empty() {
@@ -42,11 +65,14 @@ pub(crate) fn group_stacks<'a>(
                 });
         identical.count += 1;
     }
+    by_pointer.into_values()
+}
 
-    // Merge the groups whose frames are equal but not shared, such as those of threads. The key
-    // also determines the order of the listing.
+/// Merges the groups whose frames are equal but not shared, such as those of threads.
+fn merge_equal_frames<'a>(groups: impl Iterator<Item = IdenticalActors<'a>>) -> Vec<StackGroup> {
+    // The key also determines the order of the listing.
     let mut by_frames = BTreeMap::new();
-    for identical in by_pointer.into_values() {
+    for identical in groups {
         let IdenticalActors { example, marks, .. } = identical;
         let is_task = !example.is_thread;
         let group = by_frames
@@ -59,20 +85,5 @@ pub(crate) fn group_stacks<'a>(
             });
         group.count += identical.count;
     }
-
-    let mut groups: Vec<StackGroup> = by_frames.into_values().collect();
-    for (kind, count) in [
-        ("thread", node.threads_without_user_code),
-        ("task", node.tasks_without_user_code),
-    ] {
-        if count > 0 {
-            groups.push(StackGroup {
-                kind,
-                count,
-                evidence: Vec::new(),
-                frames: Vec::new(),
-            });
-        }
-    }
-    groups
+    by_frames.into_values().collect()
 }

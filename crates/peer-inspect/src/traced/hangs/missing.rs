@@ -1,8 +1,9 @@
 //! Finds the threads and tasks that have disappeared from a node, by comparing nodes that run the
 //! same executable.
 //!
-//! The *kind* of a thread or task is the function or future that it was spawned with. A kind is
-//! missing from a node if all other nodes have the same count of it, and this node has fewer:
+//! The *kind* of a thread or task is the function or future that it was spawned with, which
+//! [`Actor::spawn_id`] identifies. A kind is missing from a node if all other nodes have the same
+//! count of it, and this node has fewer:
 //!
 //! ```text
 //! kind         node a    node b    node c
@@ -26,7 +27,11 @@ use crate::traced::sockets::Sockets;
 const MIN_COMPARED_NODES: usize = 3;
 
 /// A node, and how many threads and tasks of each kind it has.
-type CountedNode<'a> = (NodeState<'a>, &'a SpawnCounts);
+#[derive(Clone, Copy)]
+pub(crate) struct CountedNode<'a> {
+    pub(crate) state: NodeState<'a>,
+    pub(crate) counts: &'a SpawnCounts,
+}
 
 /// Returns what is missing in each of these groups of nodes, in an order that is the same in every
 /// run. The nodes of a group run the same executable.
@@ -52,33 +57,30 @@ pub(crate) fn find_missing_parties<'a>(
 }
 
 /// Returns the kinds of threads and tasks that a node lacks in comparison with the `others`.
-fn find_missing_kinds(
-    (node, own_counts): &CountedNode<'_>,
-    others: &[CountedNode<'_>],
-) -> Vec<MissingParties> {
+fn find_missing_kinds(node: &CountedNode<'_>, others: &[CountedNode<'_>]) -> Vec<MissingParties> {
     // Skip a node with a kind of thread or task that no other node has. Such a node has a different
     // role: it may be the leader, for example.
-    let is_unique = |kind: &u64| others.iter().all(|(_, counts)| !counts.contains_key(kind));
-    if background_actors(node).keys().any(is_unique) {
+    let is_unique = |kind: &u64| others.iter().all(|other| !other.counts.contains_key(kind));
+    if background_actors(&node.state).keys().any(is_unique) {
         return Vec::new();
     }
 
     // All other nodes must agree, so any one of them can provide the usual counts.
-    let (reference, usual_counts) = others[0];
+    let reference = others[0];
     let mut missing = Vec::new();
-    for (kind, actor) in background_actors(&reference) {
-        let own_count = own_counts.get(&kind).copied().unwrap_or(0);
-        let usual_count = usual_counts.get(&kind).copied().unwrap_or(0);
+    for (kind, actor) in background_actors(&reference.state) {
+        let own_count = node.counts.get(&kind).copied().unwrap_or(0);
+        let usual_count = reference.counts.get(&kind).copied().unwrap_or(0);
         let others_agree = others
             .iter()
-            .all(|(_, counts)| counts.get(&kind) == Some(&usual_count));
+            .all(|other| other.counts.get(&kind) == Some(&usual_count));
 
         if own_count < usual_count
             && others_agree
-            && let Some(example) = actor.to_party(reference.id, None)
+            && let Some(example) = actor.to_party(reference.state.id, None)
         {
             missing.push(MissingParties {
-                node: node.id.clone(),
+                node: node.state.id.clone(),
                 counts: [own_count, usual_count],
                 example,
             });
@@ -164,7 +166,10 @@ mod tests {
             actors,
             sockets: &sockets,
         });
-        let group: Vec<CountedNode<'_>> = states.zip(&counts).collect();
+        let group: Vec<CountedNode<'_>> = states
+            .zip(&counts)
+            .map(|(state, counts)| CountedNode { state, counts })
+            .collect();
 
         find_missing_parties([&group[..]].into_iter())
             .iter()

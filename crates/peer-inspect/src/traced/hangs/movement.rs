@@ -51,7 +51,7 @@ pub(super) struct WatchedProcess<'a> {
     pub(super) threads: &'a [Thread],
     /// The threads that run user code. They correspond to the first entries of the node's actors.
     pub(super) user_threads: &'a [&'a Thread],
-    pub(super) tasks: Option<&'a TaskReader<'a>>,
+    pub(super) task_reader: Option<&'a TaskReader<'a>>,
 }
 
 /// A task, and the observations made while watching it.
@@ -83,9 +83,9 @@ impl WatchedTask {
         self,
         earlier: &TaskSample,
     ) -> impl Iterator<Item = Actor> + use<> {
-        let is_still =
+        let is_unchanged =
             !self.sample.is_running && are_unchanged(&earlier.branches, &self.sample.branches);
-        let progress = if is_still {
+        let progress = if is_unchanged {
             Progress::None
         } else {
             Progress::Moves
@@ -214,12 +214,12 @@ impl<'a> Watcher<'a> {
         for _ in 0..self.pace.planned_rounds() {
             // The rounds also let time pass for the threads, so they are needed without tasks, too.
             self.pace.wait_for_next_round();
-            let Some(tasks) = self.process.tasks else {
+            let Some(task_reader) = self.process.task_reader else {
                 continue;
             };
             for group in &mut groups {
                 for watched in group.iter_mut().take(MAX_WATCHED_PER_GROUP) {
-                    watched.record_sample(tasks.read(watched.task));
+                    watched.record_sample(task_reader.read(watched.task));
                 }
             }
         }
@@ -271,16 +271,16 @@ impl<'a> Watcher<'a> {
 
         // The snapshots of an unanswered request may show that the thread was in the same blocking
         // call long before its stack was sampled.
-        let history = self.process.baseline.thread(tid);
-        let has_long_been_blocked = history.is_some_and(|history| {
-            history.asleep_at == Some(thread.stack_pointer)
-                && history.unchanged_for >= MIN_STALL_TIME
+        let baseline = self.process.baseline.thread(tid);
+        let has_long_been_blocked = baseline.is_some_and(|baseline| {
+            baseline.asleep_at == Some(thread.stack_pointer)
+                && baseline.unchanged_for >= MIN_STALL_TIME
         });
         if actor.is_in_runtime && has_long_been_blocked {
             return ThreadFinding::settled(Progress::BlocksRuntime);
         }
 
-        let Some((history, now)) = history.zip(ThreadCounters::read(tid)) else {
+        let Some((baseline, now)) = baseline.zip(ThreadCounters::read(tid)) else {
             return ThreadFinding::settled(Progress::Moves);
         };
         let call = os::blocked_call(self.process.pid, tid);
@@ -301,7 +301,7 @@ impl<'a> Watcher<'a> {
                     .shows_spin(task.running_rounds, task.runnable_rounds, is_alone)
             });
 
-        let motion = history.counters.motion_until(now);
+        let motion = baseline.counters.motion_until(now);
         let progress = match motion {
             Motion::Undecided => {
                 return ThreadFinding {
@@ -323,7 +323,7 @@ impl<'a> Watcher<'a> {
         };
 
         let duration = match motion {
-            Motion::Sleeps if is_in_same_call => history.counters.time_until(now),
+            Motion::Sleeps if is_in_same_call => baseline.counters.time_until(now),
             Motion::Spins => self.time_without_wait(thread).unwrap_or_default(),
             _ => self.started_at.elapsed(),
         };
@@ -334,7 +334,7 @@ impl<'a> Watcher<'a> {
             Progress::Spins => {
                 actor.is_in_runtime
                     && has_lasted
-                    && history.counters.run_time_until(now) >= MIN_SPIN_CPU_TIME
+                    && baseline.counters.run_time_until(now) >= MIN_SPIN_CPU_TIME
             }
         };
         ThreadFinding { progress, is_final }
@@ -343,15 +343,15 @@ impl<'a> Watcher<'a> {
     /// Returns how long a spinning thread has been seen to run without a wait.
     fn time_without_wait(&self, thread: &Thread) -> Option<Duration> {
         let tid = thread.tid?;
-        let history = self.process.baseline.thread(tid)?;
+        let baseline = self.process.baseline.thread(tid)?;
         let now = ThreadCounters::read(tid)?;
 
-        let before_sample = if history.asleep_at.is_none() {
-            history.unchanged_for
+        let before_sample = if baseline.asleep_at.is_none() {
+            baseline.unchanged_for
         } else {
             Duration::ZERO
         };
-        Some(before_sample + history.counters.time_until(now))
+        Some(before_sample + baseline.counters.time_until(now))
     }
 
     /// Returns the addresses of the tasks that spin but keep yielding. A task that never yields is

@@ -84,24 +84,24 @@ pub(super) struct AwaitPoint {
     pub(super) macro_name: Option<String>,
 }
 
-/// Returns where a future in the given state is suspended. `root` is the directory in which the
-/// executable was compiled.
+/// Returns where a future in the given state is suspended. `build_directory` is the directory in
+/// which the executable was compiled.
 pub(super) fn locate_await(
     types: &mut Types,
     future: &Type,
     state: usize,
-    root: &str,
+    build_directory: &str,
 ) -> Option<AwaitPoint> {
     let await_site = declaration_of(future, state)?;
     let start = declaration_of(future, UNSTARTED_STATE)?;
     let function = display_name(types, future);
 
-    let is_in_library_macro =
-        !is_user_file(&await_site.file, root) && is_user_file(&start.file, root);
+    let is_in_library_macro = !is_user_file(&await_site.file, build_directory)
+        && is_user_file(&start.file, build_directory);
     if !is_in_library_macro {
         let location = to_location(&await_site.file, await_site.line)?;
         return Some(AwaitPoint {
-            frame: StackFrame::with_location(function, location, root),
+            frame: StackFrame::with_location(function, location, build_directory),
             macro_name: None,
         });
     }
@@ -126,7 +126,7 @@ pub(super) fn locate_await(
 
     let location = to_location(&start.file, line_of_use.unwrap_or(start.line))?;
     Some(AwaitPoint {
-        frame: StackFrame::with_location(function, location, root),
+        frame: StackFrame::with_location(function, location, build_directory),
         macro_name: line_of_use.is_some().then_some(macro_name),
     })
 }

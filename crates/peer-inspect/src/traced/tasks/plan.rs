@@ -144,16 +144,16 @@ pub(super) struct WaitingFunction {
 pub(super) struct Plans {
     pub(super) types: Types,
     /// The directory in which the executable was compiled.
-    root: &'static str,
+    build_directory: &'static str,
     by_type: HashMap<(EntryId, Role), &'static Plan>,
     by_vtable: HashMap<u64, Option<&'static Plan>>,
 }
 
 impl Plans {
-    pub(super) fn new(types: Types, root: &'static str) -> Self {
+    pub(super) fn new(types: Types, build_directory: &'static str) -> Self {
         Self {
             types,
-            root,
+            build_directory,
             by_type: HashMap::new(),
             by_vtable: HashMap::new(),
         }
@@ -263,7 +263,12 @@ impl PlanCompiler<'_> {
         state: usize,
         awaited: Option<Part>,
     ) -> Option<FunctionSource> {
-        let point = awaits::locate_await(&mut self.plans.types, future, state, self.plans.root)?;
+        let point = awaits::locate_await(
+            &mut self.plans.types,
+            future,
+            state,
+            self.plans.build_directory,
+        )?;
         let frame = point.frame;
         if !frame.is_user_code() {
             return None;

@@ -10,41 +10,61 @@ use super::source_code::{self, VariableUse};
 use crate::traced::memory::MemoryReader;
 use crate::traced::thread::PhysicalFrame;
 
-/// The DWARF register numbers of the stack pointer and the frame pointer, in the order of
-/// [`PhysicalFrame::registers`].
-const REGISTER_NUMBERS: [u16; 2] = if cfg!(target_arch = "aarch64") {
-    [31, 29]
-} else {
-    [7, 6]
-};
+/// The DWARF register number of the stack pointer.
+const STACK_POINTER_NUMBER: u16 = if cfg!(target_arch = "aarch64") { 31 } else { 7 };
+/// The DWARF register number of the frame pointer.
+const FRAME_POINTER_NUMBER: u16 = if cfg!(target_arch = "aarch64") { 29 } else { 6 };
 
 /// How many levels below a function [`find_by_type`] searches.
 const MAX_SCOPE_DEPTH: isize = 8;
+
+/// A register whose value is known for each stack frame, so that it can lead to a variable.
+#[derive(Clone, Copy)]
+enum BaseRegister {
+    StackPointer,
+    FramePointer,
+}
+
+impl BaseRegister {
+    fn from_dwarf(register: Register) -> Option<Self> {
+        match register.0 {
+            STACK_POINTER_NUMBER => Some(Self::StackPointer),
+            FRAME_POINTER_NUMBER => Some(Self::FramePointer),
+            _ => None,
+        }
+    }
+
+    fn value_in(self, frame: &PhysicalFrame) -> u64 {
+        match self {
+            Self::StackPointer => frame.stack_pointer,
+            Self::FramePointer => frame.frame_pointer,
+        }
+    }
+}
 
 /// A local variable that is in scope in a waiting function.
 pub(super) struct Variable {
     pub(super) type_id: EntryId,
     /// What the source code seems to have done with the variable.
     pub(super) usage: VariableUse,
-    /// The base register of the variable's address, as an index into [`PhysicalFrame::registers`].
-    register: usize,
+    base_register: BaseRegister,
     /// The first offset is added to the base register. For each further offset, the address so far
     /// is dereferenced and the offset is added.
     offsets: Vec<i64>,
 }
 
 impl Variable {
-    /// Returns the variables that are in scope in the stack frame `call`. Returns `None` if the
+    /// Returns the variables that are in scope in a stack frame. Returns `None` if the
     /// function's debug information or its source code is missing.
     pub(super) fn all_in_scope(
         debug_info: &mut DebugInfo,
-        call: &PhysicalFrame,
+        frame: &PhysicalFrame,
         load_base: u64,
     ) -> Option<Vec<Self>> {
-        let function = debug_info.at_address(call.start.checked_sub(load_base)?)?;
-        let current_line = u64::from(call.user_line?);
+        let function = debug_info.at_address(frame.start.checked_sub(load_base)?)?;
+        let current_line = u64::from(frame.user_line?);
         let frame_register = frame_register(&function)?;
-        let entries = function.variables_in_scope(call.address.checked_sub(load_base)?);
+        let entries = function.variables_in_scope(frame.address.checked_sub(load_base)?);
 
         // Read the source, because the debug information does not record whether a variable was
         // moved.
@@ -64,7 +84,7 @@ impl Variable {
     }
 
     /// Returns `None` unless the variable is in memory that the saved registers lead to.
-    fn read(entry: &DwarfEntry, frame_register: usize, usage: VariableUse) -> Option<Self> {
+    fn read(entry: &DwarfEntry, frame_register: BaseRegister, usage: VariableUse) -> Option<Self> {
         let mut base_register = frame_register;
         let mut offsets = Vec::new();
         for operation in entry.location()? {
@@ -73,7 +93,7 @@ impl Variable {
                 Operation::RegisterOffset {
                     register, offset, ..
                 } => {
-                    base_register = register_index(register)?;
+                    base_register = BaseRegister::from_dwarf(register)?;
                     offsets.push(offset);
                 }
                 Operation::Deref { .. } => offsets.push(0),
@@ -88,19 +108,22 @@ impl Variable {
         Some(Self {
             type_id: entry.type_id()?,
             usage,
-            register: base_register,
+            base_register,
             offsets,
         })
     }
 
-    /// Computes the variable's address in the stack frame `call`.
+    /// Computes the variable's address in a stack frame.
     pub(super) fn address(
         &self,
-        call: &PhysicalFrame,
+        frame: &PhysicalFrame,
         memory: &mut MemoryReader<'_>,
     ) -> Option<u64> {
         let (first, rest) = self.offsets.split_first()?;
-        let mut address = call.registers[self.register].wrapping_add_signed(*first);
+        let mut address = self
+            .base_register
+            .value_in(frame)
+            .wrapping_add_signed(*first);
         for offset in rest {
             address = memory.read_word(address)?.wrapping_add_signed(*offset);
         }
@@ -114,16 +137,16 @@ pub(super) struct LocatedVariable {
     pub(super) type_id: EntryId,
 }
 
-/// Returns the first variable of the stack frame `call` that has a fixed address, and whose type
+/// Returns the first variable of a stack frame that has a fixed address, and whose type
 /// name starts with `type_prefix`.
 pub(super) fn find_by_type(
     debug_info: &mut DebugInfo,
-    call: &PhysicalFrame,
+    frame: &PhysicalFrame,
     load_base: u64,
     type_prefix: &str,
 ) -> Option<LocatedVariable> {
-    let function = debug_info.at_address(call.start.checked_sub(load_base)?)?;
-    let frame_base = call.registers[frame_register(&function)?];
+    let function = debug_info.at_address(frame.start.checked_sub(load_base)?)?;
+    let frame_base = frame_register(&function)?.value_in(frame);
     let variables = function.descendants(
         MAX_SCOPE_DEPTH,
         &[gimli::DW_TAG_variable, gimli::DW_TAG_formal_parameter],
@@ -144,16 +167,10 @@ pub(super) fn find_by_type(
     })
 }
 
-/// Returns a function's frame base register, as an index into [`PhysicalFrame::registers`].
-fn frame_register(function: &DwarfEntry) -> Option<usize> {
+/// Returns a function's frame base register.
+fn frame_register(function: &DwarfEntry) -> Option<BaseRegister> {
     match function.single_operation(gimli::DW_AT_frame_base)? {
-        Operation::Register { register } => register_index(register),
+        Operation::Register { register } => BaseRegister::from_dwarf(register),
         _ => None,
     }
-}
-
-fn register_index(register: Register) -> Option<usize> {
-    REGISTER_NUMBERS
-        .iter()
-        .position(|number| *number == register.0)
 }

@@ -298,7 +298,8 @@ impl<'a> Walk<'a> {
             .plan
     }
 
-    /// Reads the target of the pointer at `address`, unless it has been read before.
+    /// Reads the target of the pointer at `address`, unless it has been read with this plan before.
+    /// Returns `None` if the pointer cannot be followed.
     fn read_pointee(&mut self, plan: &'static Plan, address: u64, context: Context) -> Option<()> {
         let target = self.follow_route(address, PointerRoute::direct(0))?;
         let visit = (target, ptr::from_ref(plan));

@@ -31,8 +31,8 @@ const MAX_GAP_BETWEEN_READINGS: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TrackedConnection {
     pub(crate) endpoint: Endpoint,
-    /// When the connection was first seen, and when it was last seen.
-    pub(crate) seen: [Instant; 2],
+    pub(crate) first_seen_at: Instant,
+    pub(crate) last_seen_at: Instant,
     /// The last request, if data with the size of an HTTP/2 control frame is ignored.
     pub(crate) http2_request: Option<ObservedRequest>,
     /// The last request, if all data counts.
@@ -42,13 +42,12 @@ pub(crate) struct TrackedConnection {
 impl TrackedConnection {
     /// Records that the reading at `now` has found the connection closed.
     fn record_close(&mut self, now: Instant) {
-        let [_, last_seen_at] = self.seen;
         let requests = [&mut self.http2_request, &mut self.plain_request];
 
         for observed in requests.into_iter().flatten() {
             // A request that was cancelled before the last reading has already ended.
-            if observed.last_seen_at == last_seen_at {
-                observed.ended_by = now.min(last_seen_at + MAX_GAP_BETWEEN_READINGS);
+            if observed.last_seen_at == self.last_seen_at {
+                observed.ended_by = now.min(self.last_seen_at + MAX_GAP_BETWEEN_READINGS);
             }
         }
     }
@@ -132,7 +131,8 @@ impl OpenConnection {
         Some(Self {
             tracked: TrackedConnection {
                 endpoint: Endpoint::new(local, remote),
-                seen: [now, now],
+                first_seen_at: now,
+                last_seen_at: now,
                 http2_request: None,
                 plain_request: None,
             },
@@ -153,8 +153,7 @@ impl OpenConnection {
         self.tracked.plain_request = exchange::last_plain_request(&counters, now)
             .map(|request| ObservedRequest::new(request, now));
 
-        let [first_seen_at, _] = self.tracked.seen;
-        self.tracked.seen = [first_seen_at, now];
+        self.tracked.last_seen_at = now;
     }
 }
 

@@ -128,11 +128,19 @@ pub(crate) enum HeapCopies {
 /// The state of the nodes in the last snapshot before a failure, keyed by process id.
 pub(crate) struct PastState {
     pub(crate) taken_at: Instant,
-    /// If the request has got its answer since, its port, and how long it had waited at the time of
-    /// the snapshot.
-    pub(crate) answered: Option<(u16, Duration)>,
+    /// The request for which the snapshot was taken, if it has got its answer since.
+    pub(crate) answered: Option<AnsweredRequest>,
     pub(crate) sockets: HashMap<u32, Sockets>,
     pub(crate) heap_copies: HashMap<u32, HeapCopies>,
+}
+
+/// A request that was answered after a snapshot.
+#[derive(Clone, Copy)]
+pub(crate) struct AnsweredRequest {
+    /// The server's port.
+    pub(crate) port: u16,
+    /// How long the request had waited at the time of the snapshot.
+    pub(crate) waited: Duration,
 }
 
 /// The result of an attempt to copy the heap of a node.
@@ -421,15 +429,18 @@ impl RequestSnapshots {
 
         !snapshot.heaps.is_empty()
             && last_requests(connections).any(|request| {
+                // A reading does not find a request that was cancelled, or whose connection is
+                // closed.
+                let has_ended = request.observed.last_seen_at < now;
                 request.key == snapshot.request
-                    && request.observed.last_seen_at < now
+                    && has_ended
                     && request.status() == RequestStatus::Unanswered
             })
     }
 
     /// Returns the state of the nodes during an unanswered request, if that request lasted into
     /// `period`.
-    pub(super) fn past(
+    pub(super) fn past_state(
         &self,
         connections: &[TrackedConnection],
         period: &Range<Instant>,
@@ -447,7 +458,7 @@ impl RequestSnapshots {
         let port = request.key.endpoint.remote.port();
         let waited = newer.taken_at.saturating_duration_since(request.sent_at());
 
-        let mut memories = HashMap::new();
+        let mut heap_copies = HashMap::new();
         for &pid in newer.heaps.keys() {
             // A node whose heap was too large is listed even if it would have needed no copy.
             if !drops_abandoned_handlers(pid) {
@@ -457,14 +468,14 @@ impl RequestSnapshots {
                 (Some(older), Some(newer)) => HeapCopies::Taken { older, newer },
                 _ => HeapCopies::NoRoom,
             };
-            memories.insert(pid, copies);
+            heap_copies.insert(pid, copies);
         }
 
         Some(PastState {
             taken_at: newer.taken_at,
-            answered: is_answered_since.then_some((port, waited)),
+            answered: is_answered_since.then_some(AnsweredRequest { port, waited }),
             sockets: newer.sockets.clone(),
-            heap_copies: memories,
+            heap_copies,
         })
     }
 }

@@ -219,7 +219,10 @@ pub(crate) fn find_past_state(
     connections: &[TrackedConnection],
     period: &Range<Instant>,
 ) -> Option<PastState> {
-    find_test(pids)?.snapshots.lock().past(connections, period)
+    find_test(pids)?
+        .snapshots
+        .lock()
+        .past_state(connections, period)
 }
 
 /// Returns whether the heaps of these nodes were copied for a request that their test has abandoned

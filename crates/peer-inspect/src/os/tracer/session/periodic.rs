@@ -44,13 +44,16 @@ impl Session {
     /// Whether the session has work to finish, or has a thread whose next system call will probably
     /// be interrupted again.
     fn needs_frequent_rounds(&self) -> bool {
-        // A session that is leaving needs one more round to be over.
+        // A session that is leaving is over after a whole round without a stop. That round has
+        // passed only when the second quiet round begins.
         let required_quiet_rounds = if self.is_leaving() { 2 } else { 1 };
-        let mut threads = self.threads.values();
 
         self.quiet_rounds < required_quiet_rounds
             || self.untraced_period.is_some()
-            || threads.any(|thread| thread.was_interrupted_by_signal)
+            || self
+                .threads
+                .values()
+                .any(|thread| thread.was_interrupted_by_signal)
     }
 
     fn run_round(&mut self, now: Instant) {

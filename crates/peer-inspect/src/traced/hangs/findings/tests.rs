@@ -96,20 +96,21 @@ fn unanswered_connection(port: u16, sent_at: Instant, last_seen_at: Instant) -> 
     };
     TrackedConnection {
         endpoint: endpoint(port, 0),
-        seen: [sent_at, last_seen_at],
+        first_seen_at: sent_at,
+        last_seen_at,
         http2_request: Some(observed),
         plain_request: Some(observed),
     }
 }
 
 /// Analyses nodes that run no remote function.
-fn analyse(nodes: &[NodeState<'_>], clients: TestConnections<'_>) -> HangEvidence {
+fn analyse(nodes: &[NodeState<'_>], test_connections: TestConnections<'_>) -> HangEvidence {
     let functions = RemoteFunctionPaths {
         remote: Vec::new(),
         in_flight: Vec::new(),
         closures: Vec::new(),
     };
-    Findings::analyse(nodes, clients, &functions).hang
+    Findings::analyse(nodes, test_connections, &functions).hang
 }
 
 /// Analyses these nodes while the test waits for a reply from the first one. Each connection is
@@ -143,13 +144,13 @@ fn found(nodes: &[&[Actor]], connections: &[(u16, usize, usize)]) -> HangEvidenc
 
     let sent_at = Instant::now();
     let failed_at = sent_at + Duration::from_secs(3);
-    let clients = TestConnections {
+    let test_connections = TestConnections {
         connections: &[unanswered_connection(TEST, sent_at, failed_at)],
         framings: &vec![Framing::Plain; nodes.len()],
         period: &period_before_failure(None, failed_at),
         read_at: failed_at,
     };
-    analyse(&states, clients)
+    analyse(&states, test_connections)
 }
 
 fn lines(parties: &[WaitParty]) -> Vec<u32> {
@@ -391,7 +392,7 @@ fn a_request_that_the_test_has_given_up_comes_first() {
         connections.push(unanswered_connection(port, sent_at, last_seen_at));
     }
 
-    let clients = TestConnections {
+    let test_connections = TestConnections {
         connections: &connections,
         framings: &[Framing::Plain],
         period: &period_before_failure(None, failed_at),
@@ -402,11 +403,11 @@ fn a_request_that_the_test_has_given_up_comes_first() {
         actors: &actors,
         sockets: &sockets,
     };
-    let hang = analyse(&[node], clients);
+    let hang = analyse(&[node], test_connections);
     assert_eq!(
         hang.requests
             .iter()
-            .flat_map(|it| lines(&it.chain.parties))
+            .flat_map(|request| lines(&request.chain.parties))
             .collect::<Vec<_>>(),
         [2, 3, 1, 4]
     );
