@@ -74,20 +74,22 @@ impl HandlerSearch {
                 .is_some_and(|first| self.is_previous(*first));
             let registers = self.blocked_registers(tid, deadline);
             let result_if_blocked = registers.map(|registers| self.examine(tid, registers));
-            match result_if_blocked {
+            let is_unclear = match result_if_blocked {
                 Some(found @ HandlerSearchResult::Found(_)) if !is_previous_unclear => {
                     return found;
                 }
+                Some(HandlerSearchResult::Found(_) | HandlerSearchResult::Unknown) => true,
                 // Trust a negative result, except for the thread that ran the handler last time.
                 // That thread is stopped and checked again, because it may have woken up while its
                 // stack was read.
-                Some(HandlerSearchResult::NotFound)
-                    if !self.is_previous(tid) || !self.may_trace => {}
+                Some(HandlerSearchResult::NotFound) => self.is_previous(tid) && self.may_trace,
                 // A `Gentle` check skips running threads that are not suspect. It therefore misses
                 // a handler that uses `SA_NODEFER` and keeps running, as Redis's does. Such a
                 // handler cannot be detected without stopping its thread.
-                None if self.depth == CheckDepth::Gentle && !self.is_suspect(tid) => {}
-                _ => unclear_tids.push(tid),
+                None => self.depth != CheckDepth::Gentle || self.is_suspect(tid),
+            };
+            if is_unclear {
+                unclear_tids.push(tid);
             }
         }
 

@@ -15,6 +15,10 @@ use peer_base::diag::user_frames;
 /// are counted too.
 pub(super) type SpawnCounts = HashMap<u64, usize>;
 
+/// The [`Actor::spawn_id`] of runtime threads and of remote functions, which the node's own code
+/// has not spawned.
+pub(super) const NOT_SPAWNED: u64 = 0;
+
 /// A participant in the wait-for graph. It is a thread that runs user code, one branch of a task
 /// (such as an arm of a `select!`), or a library future that carries requests over a connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,8 +41,8 @@ pub(super) struct Actor {
     /// Whether the actor is a thread that is polling a task.
     pub(super) is_in_runtime: bool,
     /// Identifies the function or future that the thread or task was spawned with. The value is the
-    /// same in all processes that run the same executable. It is 0 for runtime threads and for
-    /// remote functions.
+    /// same in all processes that run the same executable. It is [`NOT_SPAWNED`] for runtime
+    /// threads and for remote functions.
     pub(super) spawn_id: u64,
     pub(super) progress: Progress,
     /// For a thread that spins, how long it was seen to do so.

@@ -50,7 +50,7 @@ use peer_base::diag::libraries::{EvidenceLoss, UnrecognisedItem, tokio};
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
 
-use super::actor::{Actor, Holding, Resource};
+use super::actor::{Actor, Holding, NOT_SPAWNED, Resource};
 use super::code::symbols::Symbols;
 use super::code::units::Units;
 use super::memory::Memory;
@@ -424,6 +424,7 @@ impl<'a> TaskReader<'a> {
 
         for branch in &mut branches {
             if branch.frames.is_empty() {
+                // This branch is a library future, which runs no user code.
                 continue;
             }
             // Record that the task holds its own address, because an actor that awaits the task's
@@ -433,7 +434,11 @@ impl<'a> TaskReader<'a> {
 
             branch.runs_closure = plans.runs_closure(plan);
             let is_remote_call = branch.runs_closure || plans.runs_remote_function(plan);
-            branch.spawn_id = if is_remote_call { 0 } else { task.kind() };
+            branch.spawn_id = if is_remote_call {
+                NOT_SPAWNED
+            } else {
+                task.kind()
+            };
         }
 
         TaskSample {

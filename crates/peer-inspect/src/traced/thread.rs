@@ -5,7 +5,7 @@ use peer_base::diag::own_code;
 use peer_base::diag::stack_frame::StackFrame;
 use peer_base::diag::user_frames::short_function_name;
 
-use super::actor::{Actor, Resource, Wait, WaitKind};
+use super::actor::{Actor, NOT_SPAWNED, Resource, Wait, WaitKind};
 
 /// The writers of the standard library's `RwLock` sleep on the lock's second 32-bit word, which has
 /// this byte offset.
@@ -102,9 +102,9 @@ impl Thread {
         // An async closure has a thread of its own, so it may block.
         let is_in_runtime = runtime_role == Some(RuntimeRole::PollsTask) && !runs_closure;
         let spawn_id = if runtime_role.is_none() && !runs_closure {
-            self.outermost_user_function().unwrap_or(0)
+            self.outermost_user_function().unwrap_or(NOT_SPAWNED)
         } else {
-            0
+            NOT_SPAWNED
         };
 
         Some(Actor {

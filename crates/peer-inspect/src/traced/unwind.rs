@@ -259,7 +259,8 @@ fn recover_frame_pointer(
     is_code: impl Fn(u64) -> bool,
     frame_size: impl Fn(u64) -> Option<u64>,
 ) -> UnwoundStack {
-    // Without the frame pointer, the unwinder stops at the first function that needs it.
+    // Without the frame pointer, the unwinder stops at the first function that needs it. That
+    // function's frame pointer is its stack pointer plus the size of its frame.
     let derived_pointer = unwind(UNKNOWN_FRAME_POINTER)
         .last()
         .and_then(|frame| frame.stack_pointer.checked_add(frame_size(frame.address)?));
@@ -273,6 +274,7 @@ fn recover_frame_pointer(
         is_guessed: false,
     };
 
+    // Try the derived pointer before the guesses, so that it wins if they get equally far.
     if let Some(frame_pointer) = derived_pointer {
         let frames = unwind_through_code(frame_pointer);
         if Reach::from_frames(&frames) > Reach::from_frames(&best.frames) {

@@ -13,7 +13,7 @@ use super::holders::{self, ThreadReader};
 use super::movement::{self, WatchedProcess, WatchedTask};
 use crate::traced::actor::{Actor, Progress, SpawnCounts};
 use crate::traced::memory::Memory;
-use crate::traced::module::{self, LineCheck, LoadedExecutable};
+use crate::traced::module::{self, LineCheck, LoadedExecutable, Module};
 use crate::traced::progress::Baseline;
 use crate::traced::sample::Sample;
 use crate::traced::sockets::Sockets;
@@ -73,18 +73,8 @@ impl Inspection {
         let has_runtime = threads.iter().any(runs_nodes_runtime);
 
         let executable = module::executable(sample);
-        let line_check = if has_user_threads {
-            LineCheck::OfMain
-        } else {
-            LineCheck::Any
-        };
-        if let Some(executable) = &executable
-            && executable.module.lacks_lines(line_check)
-        {
-            inspection.note(
-                "source lines are missing: build the program with `debug = true` and \
-                 `strip = false` in its cargo profile",
-            );
+        if let Some(executable) = &executable {
+            inspection.note_missing_lines(executable.module);
         }
 
         if let Some(pid) = pid {
@@ -149,6 +139,22 @@ impl Inspection {
             }
         }
         user_threads
+    }
+
+    /// Adds a note if the executable lacks line tables. The threads must have been added.
+    fn note_missing_lines(&mut self, executable: &'static Module) {
+        // The thorough check is slow, so it is made only if there is a thread to show lines for.
+        let check = if self.actors.is_empty() {
+            LineCheck::Any
+        } else {
+            LineCheck::OfMain
+        };
+        if executable.lacks_lines(check) {
+            self.note(
+                "source lines are missing: build the program with `debug = true` and \
+                 `strip = false` in its cargo profile",
+            );
+        }
     }
 
     /// Adds everything that needs the memory of the node: what its threads hold, its tasks, and the

@@ -20,7 +20,7 @@ use peer_base::diag::hang::MissingParties;
 use peer_base::util::sort;
 
 use super::graph::NodeState;
-use crate::traced::actor::{Actor, Resource, SpawnCounts};
+use crate::traced::actor::{Actor, NOT_SPAWNED, Resource, SpawnCounts};
 use crate::traced::sockets::Sockets;
 
 /// At least this many nodes are needed to tell which of them is unusual.
@@ -99,8 +99,7 @@ fn background_actors<'a>(node: &NodeState<'a>) -> HashMap<u64, &'a Actor> {
         .collect();
 
     actor_by_kind.retain(|kind, actor| {
-        // The kind 0 stands for the threads of a runtime, and for remote functions.
-        let is_spawned_by_node = *kind != 0;
+        let is_spawned_by_node = *kind != NOT_SPAWNED;
         let serves_client = actor.is_handler
             || actor
                 .held_resources()

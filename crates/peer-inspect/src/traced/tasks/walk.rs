@@ -217,6 +217,8 @@ impl<'a> Walk<'a> {
     /// Returns the frames of the enclosing user functions, innermost first, and preceded by a frame
     /// for `callee` unless that is empty.
     fn intern_stack(&mut self, callee: &'static str) -> Arc<[StackFrame]> {
+        // The names and the frames stay in memory, so their addresses identify a stack without
+        // comparing strings.
         let mut key = vec![callee.as_ptr().addr()];
         key.extend(self.frames.iter().map(|frame| ptr::from_ref(*frame).addr()));
 

@@ -122,7 +122,8 @@ impl Session {
             StopCause::Clone => self.record_clone(stop),
             StopCause::Exec => self.record_exec(stop.tid),
             StopCause::JobControl => {
-                // A tracer that detaches now would not learn when the process continues.
+                // A tracer that detaches now would not learn when the process continues, so it
+                // does not record the process as stopped.
                 let stays_attached = !self.is_leaving() || !self.editors.is_empty();
                 self.status.lock().is_stopped = stays_attached;
             }
