@@ -24,13 +24,13 @@
 //! | `snapshot` | which states exist |
 //! | `recipe` | how a state is chosen: by a seed, or by the plan of an exploration |
 //! | `state` | the files of one state, which can be saved, or written into a directory |
-//! | `account` | the text that describes a state in a report |
+//! | `description` | the text that describes a state in a report |
 //! | `recording` | the snapshots that an exploration takes, one at each sync |
 //!
 //! Torn power losses, explorations, shrinking and reports all work with lists of losses.
 
-mod account;
 mod content;
+mod description;
 mod recipe;
 mod recording;
 mod snapshot;
@@ -39,8 +39,8 @@ mod state;
 mod tests;
 mod versions;
 
-pub use account::CrashDescription;
 pub use content::{FileContent, PAGE_BYTES, PAGE_SIZE};
+pub use description::CrashDescription;
 pub use recipe::Recipe;
 pub use recording::{CrashPoint, Recording, SyncCall};
 pub use snapshot::{Loss, Snapshot};

@@ -22,7 +22,7 @@ const RESERVED_WORDS: [&str; 29] = [
 pub(super) fn format_for_error(bytes: &[u8]) -> String {
     let term = match Reader::new(bytes).skip().and_then(Term::decode) {
         Ok(term) => term,
-        Err(problem) => return problem.to_string(),
+        Err(error) => return error.to_string(),
     };
 
     let mut output = LimitedText(String::new());

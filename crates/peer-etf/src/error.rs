@@ -69,7 +69,7 @@ impl serde::de::Error for InvalidTerm {
 }
 
 impl From<DecodeError> for InvalidTerm {
-    fn from(problem: DecodeError) -> Self {
-        Self::new(problem)
+    fn from(error: DecodeError) -> Self {
+        Self::new(error)
     }
 }

@@ -139,6 +139,7 @@ impl Token<'_> {
     /// Returns the number of terms that follow this token as its direct parts.
     fn part_count(&self) -> usize {
         match self {
+            // The tail follows the items.
             Self::List(items) => items + 1,
             Self::Tuple(items) | Self::Record { fields: items, .. } => *items,
             Self::Map(pairs) => pairs * 2,
@@ -147,14 +148,16 @@ impl Token<'_> {
     }
 }
 
-/// A cursor over encoded terms. It holds the bytes that have not been read yet.
+/// A cursor over encoded terms.
 #[derive(Clone, Debug)]
-pub struct Reader<'a>(&'a [u8]);
+pub struct Reader<'a> {
+    unread: &'a [u8],
+}
 
 impl<'a> Reader<'a> {
     /// Creates a reader at the start of `bytes`, which must not begin with the version byte.
     pub fn new(bytes: &'a [u8]) -> Self {
-        Self(bytes)
+        Self { unread: bytes }
     }
 
     /// Creates a reader after checking that `bytes` is exactly one term, nested at most
@@ -168,27 +171,30 @@ impl<'a> Reader<'a> {
 
     /// Returns the bytes that have not been read yet.
     pub fn rest(&self) -> &'a [u8] {
-        self.0
+        self.unread
     }
 
     /// Fails if bytes are left.
     pub fn end(&self) -> Result<(), DecodeError> {
-        if self.0.is_empty() {
+        if self.unread.is_empty() {
             Ok(())
         } else {
-            Err(DecodeError::Rest(self.0.len()))
+            Err(DecodeError::Rest(self.unread.len()))
         }
     }
 
     fn take(&mut self, length: usize) -> Result<&'a [u8], DecodeError> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(DecodeError::Short)?;
-        self.0 = rest;
+        let (taken, rest) = self
+            .unread
+            .split_at_checked(length)
+            .ok_or(DecodeError::Short)?;
+        self.unread = rest;
         Ok(taken)
     }
 
     fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
-        let (taken, rest) = self.0.split_first_chunk().ok_or(DecodeError::Short)?;
-        self.0 = rest;
+        let (taken, rest) = self.unread.split_first_chunk().ok_or(DecodeError::Short)?;
+        self.unread = rest;
         Ok(*taken)
     }
 
@@ -215,7 +221,7 @@ impl<'a> Reader<'a> {
     /// Checks that the remaining input is long enough for `count` elements of at least `min_size`
     /// bytes each.
     fn check_room(&self, count: usize, min_size: usize) -> Result<(), DecodeError> {
-        if count.saturating_mul(min_size) <= self.0.len() {
+        if count.saturating_mul(min_size) <= self.unread.len() {
             Ok(())
         } else {
             Err(DecodeError::Short)
@@ -224,7 +230,7 @@ impl<'a> Reader<'a> {
 
     /// Returns the bytes that have been read since `start` was the rest of the input.
     fn bytes_since(&self, start: &'a [u8]) -> &'a [u8] {
-        &start[..start.len() - self.0.len()]
+        &start[..start.len() - self.unread.len()]
     }
 
     /// Reads an atom, and returns its name. Fails for any other term.
@@ -260,7 +266,7 @@ impl<'a> Reader<'a> {
         reason = "the end of the input is an error here, unlike in an iterator"
     )]
     pub fn next(&mut self) -> Result<Token<'a>, DecodeError> {
-        let start = self.0;
+        let start = self.unread;
         let tag = self.u8()?;
 
         let token = match tag {
@@ -278,7 +284,7 @@ impl<'a> Reader<'a> {
             tag::FLOAT => float_token(self.read_text_float()?)?,
             tag::SMALL_ATOM_UTF8 | tag::ATOM_UTF8 | tag::SMALL_ATOM | tag::ATOM => {
                 // `atom` reads the tag again.
-                self.0 = start;
+                self.unread = start;
                 Token::Atom(self.atom()?)
             }
             tag::BINARY => {
@@ -404,7 +410,7 @@ impl<'a> Reader<'a> {
         // A field needs at least two bytes for its name, and one for its value.
         self.check_room(fields, 3)?;
 
-        let names_start = self.0;
+        let names_start = self.unread;
         let _module = self.atom()?;
         let _record = self.atom()?;
         for _ in 0..fields {
@@ -441,13 +447,13 @@ impl<'a> Reader<'a> {
     /// Reads the next token if it is an integer of at most 32 bits. This is much faster than
     /// [`Reader::next`], which matters for long lists of integers.
     pub(super) fn take_small_integer(&mut self) -> Option<i64> {
-        match self.0 {
+        match self.unread {
             [tag::SMALL_INTEGER, byte, rest @ ..] => {
-                self.0 = rest;
+                self.unread = rest;
                 Some((*byte).into())
             }
             [tag::INTEGER, one, two, three, four, rest @ ..] => {
-                self.0 = rest;
+                self.unread = rest;
                 Some(i32::from_be_bytes([*one, *two, *three, *four]).into())
             }
             _ => None,
@@ -484,7 +490,7 @@ impl<'a> Reader<'a> {
 
     /// Skips one whole term of any depth, and returns its bytes.
     pub fn skip(&mut self) -> Result<&'a [u8], DecodeError> {
-        let start = self.0;
+        let start = self.unread;
         let mut unread_terms = 1;
         while unread_terms > 0 {
             unread_terms -= 1;
@@ -528,7 +534,7 @@ impl<'a> Reader<'a> {
     /// found. Keys are compared by their encoding.
     pub(super) fn find_duplicate_key(mut self) -> Result<Option<&'a [u8]>, DecodeError> {
         let mut keys = Vec::new();
-        while !self.0.is_empty() {
+        while !self.unread.is_empty() {
             let integer = self.take_small_integer();
             if integer.is_some() {
                 continue;

@@ -289,6 +289,8 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
         name: &'static str,
         value: &T,
     ) -> Result {
+        // The crate's own newtypes select how their content is encoded (see `mapping`). Any other
+        // newtype is encoded as its content.
         match name {
             ATOM => self.text_style = TextStyle::Atom,
             CHARLIST => self.text_style = TextStyle::Charlist,
@@ -297,6 +299,7 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
                 self.may_have_duplicate_keys = true;
             }
             NONE_AS_NIL => {
+                // This applies to each `None` inside the value, but to none after it.
                 let outer_none_atom = std::mem::replace(&mut self.none_atom, "nil");
                 let written = self.write(value);
                 self.none_atom = outer_none_atom;

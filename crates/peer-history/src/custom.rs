@@ -62,7 +62,7 @@ where
 ///     .client(0)
 ///     .invoke("bank", "balances".into())
 ///     .ok(vec![70, 20]);
-/// let checked = history.check_with(|operations| {
+/// let result = history.check_with(|operations| {
 ///     for operation in operations {
 ///         let total = operation
 ///             .output()
@@ -74,7 +74,7 @@ where
 ///     }
 ///     Ok(())
 /// });
-/// assert!(checked.unwrap_err().to_string().contains("the total is 90"));
+/// assert!(result.unwrap_err().to_string().contains("the total is 90"));
 /// ```
 #[derive(Clone, Debug)]
 #[must_use]

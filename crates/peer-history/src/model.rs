@@ -192,22 +192,24 @@ impl<M: Model> KeyMachine for ModelMachine<'_, M> {
 
 /// Estimates the memory that one stored state needs, in bytes.
 fn estimate_bytes<M: Model>(model: &M) -> usize {
-    let mut hashed = ByteCount(0);
-    model.hash(&mut hashed);
+    let mut counter = ByteCounter { bytes: 0 };
+    model.hash(&mut counter);
     // Count the hashed bytes twice, because half of a collection's capacity may be unused.
-    STATE_OVERHEAD_BYTES + size_of::<M>() + 2 * hashed.0
+    STATE_OVERHEAD_BYTES + size_of::<M>() + 2 * counter.bytes
 }
 
 /// A hasher that only counts the bytes that it receives. Hashing a value with it estimates the
 /// value's size, including its heap data.
-struct ByteCount(usize);
+struct ByteCounter {
+    bytes: usize,
+}
 
-impl Hasher for ByteCount {
+impl Hasher for ByteCounter {
     fn write(&mut self, bytes: &[u8]) {
-        self.0 += bytes.len().max(size_of::<usize>());
+        self.bytes += bytes.len().max(size_of::<usize>());
     }
 
     fn finish(&self) -> u64 {
-        self.0 as u64
+        self.bytes as u64
     }
 }

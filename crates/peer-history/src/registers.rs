@@ -221,20 +221,26 @@ impl<V: Eq + Hash> KeyMachine for RegisterMachine<'_, V> {
 
     fn add_action(&mut self, operation: usize) -> Option<ActionId> {
         let operation = self.operations[operation];
-        let old = self.state_of(compared_contents(operation));
-        let new = self.state_of(written_contents(operation));
+        let compared = self.state_of(compared_contents(operation));
+        let written = self.state_of(written_contents(operation));
 
         // An operation that got no reply, and wrote a value that no operation read or expected,
-        // could only explain a `Mismatch` reply.
-        if !operation.is_ok() && new == UNSEEN && !self.has_mismatch {
+        // could only explain a `Mismatch` reply. Without such a reply, the search can leave it out.
+        if !operation.is_ok() && written == UNSEEN && !self.has_mismatch {
             return None;
         }
 
         let action = match (&operation.input, operation.output()) {
-            (Read, Some(Value(_) | Empty)) => RegisterAction::Swap { from: old, to: old },
-            (Write(_) | Delete, Some(Done) | None) => RegisterAction::Store(new),
-            (CompareAndSet(..), Some(Done) | None) => RegisterAction::Swap { from: old, to: new },
-            (CompareAndSet(..), Some(Mismatch)) => RegisterAction::ExpectOtherThan(old),
+            (Read, Some(Value(_) | Empty)) => RegisterAction::Swap {
+                from: compared,
+                to: compared,
+            },
+            (Write(_) | Delete, Some(Done) | None) => RegisterAction::Store(written),
+            (CompareAndSet(..), Some(Done) | None) => RegisterAction::Swap {
+                from: compared,
+                to: written,
+            },
+            (CompareAndSet(..), Some(Mismatch)) => RegisterAction::ExpectOtherThan(compared),
             _ => RegisterAction::Impossible,
         };
         Some(self.actions.add(action))

@@ -90,8 +90,8 @@ fn wrong<C: Checker>(history: &[Op<C>]) -> Option<usize> {
 
 /// Returns the clients of the operations in the counterexample, which is empty unless the history
 /// is invalid.
-pub(crate) fn involved(checked: CheckResult) -> Vec<usize> {
-    checked
+pub(crate) fn involved(result: CheckResult) -> Vec<usize> {
+    result
         .violation
         .unwrap_or_default()
         .rows
@@ -244,9 +244,9 @@ fn a_history_without_an_acknowledged_change_is_vacuous() {
 
 /// Returns the lines of the explanation of an invalid history, without times and padding.
 #[track_caller]
-pub(crate) fn explanation(checked: CheckResult) -> Vec<String> {
-    let Verdict::Invalid(why) = checked.verdict else {
-        panic!("{:?}", checked.verdict)
+pub(crate) fn explanation(result: CheckResult) -> Vec<String> {
+    let Verdict::Invalid(why) = result.verdict else {
+        panic!("{:?}", result.verdict)
     };
     why.lines().map(without_times_and_padding).collect()
 }
@@ -373,7 +373,7 @@ fn final_reads_do_not_make_up_for_a_workload_that_failed() {
 
 #[test]
 fn the_last_read_of_a_test_that_was_cut_short_may_be_stale() {
-    let checked = decide::<Set<u8>>(
+    let result = decide::<Set<u8>>(
         &set_with_reads(&[&[]]),
         (),
         Limits {
@@ -383,7 +383,7 @@ fn the_last_read_of_a_test_that_was_cut_short_may_be_stale() {
         Duration::ZERO,
     );
     assert_eq!(
-        (checked.verdict, checked.coverage_gaps.len()),
+        (result.verdict, result.coverage_gaps.len()),
         (Verdict::Valid, 1)
     );
 }

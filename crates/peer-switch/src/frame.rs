@@ -131,7 +131,7 @@ impl Headers {
     }
 }
 
-/// Returns the IP packet of a frame that [`Headers::of`] accepts.
+/// Returns the IP packet of a frame that [`Headers::parse`] accepts.
 pub(crate) fn ip_packet(frame: &[u8]) -> &[u8] {
     &frame[PACKET_OFFSET..]
 }
@@ -144,15 +144,16 @@ pub(crate) struct FirstFragments {
 }
 
 impl FirstFragments {
-    /// Returns the headers of the first fragment for a later fragment, and otherwise `headers`.
-    /// Remembers the headers of a first fragment.
+    /// Returns the headers of a frame, with its ports. A later fragment has no ports, so it gets
+    /// the headers of its first fragment, if those are still remembered.
     pub(crate) fn complete_ports(&mut self, headers: Headers) -> Headers {
-        if headers.datagram_id.is_none() {
+        let is_fragment = headers.datagram_id.is_some();
+        if !is_fragment {
             return headers;
         }
 
-        let has_ports = headers.ports() != [0, 0];
-        if has_ports {
+        let is_first_fragment = headers.ports() != [0, 0];
+        if is_first_fragment {
             self.newest_first.truncate(MAX_EARLIER_DATAGRAMS);
             self.newest_first.push_front(headers);
             return headers;

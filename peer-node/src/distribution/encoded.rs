@@ -48,6 +48,6 @@ pub(super) fn decode_or_binary(bytes: Vec<u8>) -> Term {
 pub(super) fn display_term(bytes: &[u8]) -> String {
     match Term::decode(bytes) {
         Ok(term) => term.to_string(),
-        Err(problem) => problem.to_string(),
+        Err(error) => error.to_string(),
     }
 }

@@ -79,9 +79,9 @@ fn parse_io_request(message: &[u8]) -> Option<IoRequest<'_>> {
 
 /// Serves an I/O request, and returns the encoded reply. Requests for input get `eof`.
 async fn serve_io_request(local_node: &Arc<LocalNode>, from: &Pid, request: &[u8]) -> Vec<u8> {
-    // `PrintRequest::of` recognises the requests for output.
-    if let Some(printed) = PrintRequest::parse(request) {
-        let Some(text) = text_to_print(local_node, &from.node, printed).await else {
+    // `PrintRequest::parse` recognises the requests for output.
+    if let Some(print_request) = PrintRequest::parse(request) {
+        let Some(text) = text_to_print(local_node, &from.node, print_request).await else {
             return error_reply("badarg");
         };
         print(text).await;
@@ -126,9 +126,9 @@ async fn serve_batch(local_node: &Arc<LocalNode>, from: &Pid, batch: &[u8]) -> V
 async fn text_to_print(
     local_node: &Arc<LocalNode>,
     node: &Atom,
-    printed: PrintRequest<'_>,
+    print_request: PrintRequest<'_>,
 ) -> Option<String> {
-    match printed {
+    match print_request {
         PrintRequest::Text(chars) => term::characters(chars),
         PrintRequest::Result {
             module,

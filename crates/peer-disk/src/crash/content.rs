@@ -14,7 +14,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// The size of a page in bytes. A power loss keeps or loses a page as a whole.
 pub const PAGE_SIZE: u64 = 4096;
-/// [`PAGE`] as a `usize`, for the lengths of buffers.
+/// [`PAGE_SIZE`] as a `usize`, for the lengths of buffers.
 pub const PAGE_BYTES: usize = PAGE_SIZE as usize;
 
 static ZERO_PAGE: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
@@ -30,7 +30,7 @@ type Chunk = Vec<Option<Arc<[u8]>>>;
 #[derive(Clone, Default)]
 pub struct FileContent {
     length: u64,
-    /// The key is the number of a chunk's first page, divided by `PAGES_PER_CHUNK`.
+    /// The chunks by their number, which is that of their first page divided by `PAGES_PER_CHUNK`.
     chunks: Arc<BTreeMap<u64, Arc<Chunk>>>,
     /// The number of pages that are not all zeros.
     stored_page_count: u64,
@@ -118,8 +118,8 @@ impl FileContent {
         let last_key = end.max(start) / PAGES_PER_CHUNK;
 
         let chunks = self.chunks.range(first_key..=last_key);
-        chunks.flat_map(move |(key, chunk)| {
-            let chunk_start = key * PAGES_PER_CHUNK;
+        chunks.flat_map(move |(chunk_number, chunk)| {
+            let chunk_start = chunk_number * PAGES_PER_CHUNK;
             let chunk_end = chunk_start + chunk.len() as u64;
             (start.max(chunk_start)..end.min(chunk_end))
                 .filter(move |number| chunk[(number - chunk_start) as usize].is_some())
@@ -151,30 +151,33 @@ impl FileContent {
     /// Returns the numbers of the pages whose bytes within this file differ from the same bytes of
     /// `older`, in ascending order.
     pub(crate) fn pages_changed_since(&self, older: &Self) -> Vec<u64> {
-        let keys: BTreeSet<u64> = self
+        let chunk_numbers: BTreeSet<u64> = self
             .chunks
             .keys()
             .chain(older.chunks.keys())
             .copied()
             .collect();
 
-        keys.into_iter()
-            .flat_map(|key| self.pages_to_compare(older, key))
+        chunk_numbers
+            .into_iter()
+            .flat_map(|chunk_number| self.pages_to_compare(older, chunk_number))
             .filter(|&number| !older.padded_page(number).starts_with(self.page(number)))
             .collect()
     }
 
     /// Returns the pages of one chunk in which `self` and `other` may differ.
-    fn pages_to_compare(&self, other: &Self, key: u64) -> Range<u64> {
-        let count = match (self.chunks.get(&key), other.chunks.get(&key)) {
+    fn pages_to_compare(&self, other: &Self, chunk_number: u64) -> Range<u64> {
+        let own_chunk = self.chunks.get(&chunk_number);
+        let other_chunk = other.chunks.get(&chunk_number);
+        let page_count = match (own_chunk, other_chunk) {
             (Some(own), Some(other)) if Arc::ptr_eq(own, other) => 0,
             (Some(own), Some(other)) => own.len().max(other.len()),
             (Some(only), None) | (None, Some(only)) => only.len(),
             (None, None) => 0,
         };
 
-        let chunk_start = key * PAGES_PER_CHUNK;
-        chunk_start..chunk_start + count as u64
+        let chunk_start = chunk_number * PAGES_PER_CHUNK;
+        chunk_start..chunk_start + page_count as u64
     }
 }
 

@@ -23,8 +23,9 @@
 //! A B Y      with page 2; page 1 is lost, and page 3 is beyond the end
 //! ```
 //!
-//! Adding the loss of page 3 to that list would give the same state. [`Snapshot::effective`]
-//! removes such losses, so that callers can compare states by their lists.
+//! Adding the loss of page 3 to that list would give the same state.
+//! [`Snapshot::effective_losses`] removes such losses, so that callers can compare states by their
+//! lists.
 
 use std::path::{Path, PathBuf};
 

@@ -319,7 +319,7 @@ fn decode_io_submit(caller: &Caller, list_address: u64, count: u64) -> io::Resul
     Ok(effects)
 }
 
-/// Returns `None` if the system call is no write.
+/// Finds out where a system call writes, and how much. Returns `None` if it is no write.
 fn read_write_arguments(
     caller: &Caller,
     call: c_long,
@@ -346,6 +346,7 @@ fn read_write_arguments(
             let length = read_iovec_length(caller, iovecs, count)?;
             WriteArguments::new(fd, offset, length).with_flags(flags as u32)
         }
+        // A mode that frees space works on a full disk, so it does not count as a write.
         (libc::SYS_fallocate, [fd, mode, offset, length, ..]) if mode & FALLOCATE_FREE == 0 => {
             WriteArguments::new(fd, Some(offset), length)
         }

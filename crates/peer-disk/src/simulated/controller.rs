@@ -6,10 +6,10 @@
 //! ```text
 //! the peer calls fsync
 //!   arrival       find the file; change the image, and keep the means to undo that;
-//!                 notify the followers (Moment::Before); queue the sync
+//!                 notify the followers (SyncMoment::Before); queue the sync
 //!   in the queue  wait while a fault or a follower holds or delays the sync
 //!   completion    record a crash point; make the change final;
-//!                 notify the followers (Moment::After); answer the system call
+//!                 notify the followers (SyncMoment::After); answer the system call
 //!   or failure    record a crash point; undo the changes of all queued syncs; answer with EIO
 //! ```
 //!
@@ -165,9 +165,9 @@ impl Controller {
 
         let mut tear = None;
         if let Some(seed) = tear_seed.or(self.faults.tear_seed()) {
-            let account = capture::tear(&mut self.image, seed)?;
-            let description = (!account.is_empty()).then(|| account.to_string());
-            tear = Some((seed, description));
+            let description = capture::tear(&mut self.image, seed)?;
+            let text = (!description.is_empty()).then(|| description.to_string());
+            tear = Some((seed, text));
         }
 
         let mut loss = restore(&self.image)?;

@@ -352,7 +352,9 @@ fn recreate(inode: &Inode, content: &FileContent, path: &Path) -> io::Result<()>
     if let Some(file) = Inode::at(path)?
         && file.kind.is_file()
     {
-        ContentDifference::find(&file, content)?.undo(&file, content)?;
+        // The new file is empty, so undoing its difference from `content` fills it.
+        let difference = ContentDifference::find(&file, content)?;
+        difference.undo(&file, content)?;
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use super::*;
 /// Returns the error message for `bytes`, after checking that every way to decode them gives the
 /// same error.
 #[track_caller]
-fn problem(bytes: &[u8]) -> String {
+fn error_message(bytes: &[u8]) -> String {
     let error = Term::from_binary(bytes).unwrap_err().to_string();
     assert!(error.len() < 200, "{error}");
     if let [tag::VERSION, rest @ ..] = bytes
@@ -41,28 +41,34 @@ fn a_length_is_no_promise() {
         tag::LARGE_BIG,
         tag::NEW_FUNCTION,
     ] {
-        assert_eq!(problem(&[131, tag, 255, 255, 255, 255]), short, "{tag}");
         assert_eq!(
-            problem(&[131, tag, 255, 255, 255, 255, 0, 0, 0]),
+            error_message(&[131, tag, 255, 255, 255, 255]),
+            short,
+            "{tag}"
+        );
+        assert_eq!(
+            error_message(&[131, tag, 255, 255, 255, 255, 0, 0, 0]),
             short,
             "{tag}"
         );
     }
-    assert_eq!(problem(&[131, tag::SMALL_TUPLE, 255]), short);
-    assert_eq!(problem(&[131, tag::NEW_FUNCTION, 0, 0, 0, 0]), short);
-    assert_eq!(problem(&[131, tag::STRING, 255, 255]), short);
+    assert_eq!(error_message(&[131, tag::SMALL_TUPLE, 255]), short);
+    assert_eq!(error_message(&[131, tag::NEW_FUNCTION, 0, 0, 0, 0]), short);
+    assert_eq!(error_message(&[131, tag::STRING, 255, 255]), short);
     assert_eq!(
-        problem(&[131, tag::NEWER_REFERENCE, 255, 255, 119, 0, 0, 0, 0, 0]),
+        error_message(&[131, tag::NEWER_REFERENCE, 255, 255, 119, 0, 0, 0, 0, 0]),
         short
     );
-    assert_eq!(problem(&[131]), short);
-    assert_eq!(problem(&[131, tag::COMPRESSED, 0, 0]), short);
-    assert!(problem(&[131, tag::COMPRESSED, 255, 255, 255, 255]).contains("more than 67108864"));
+    assert_eq!(error_message(&[131]), short);
+    assert_eq!(error_message(&[131, tag::COMPRESSED, 0, 0]), short);
     assert!(
-        problem(&[131, tag::COMPRESSED, 3, 255, 255, 255])
+        error_message(&[131, tag::COMPRESSED, 255, 255, 255, 255]).contains("more than 67108864")
+    );
+    assert!(
+        error_message(&[131, tag::COMPRESSED, 3, 255, 255, 255])
             .starts_with("cannot decompress the term: ")
     );
-    assert!(problem(&[]).contains("131") && problem(&[130, 97, 1]).contains("131"));
+    assert!(error_message(&[]).contains("131") && error_message(&[130, 97, 1]).contains("131"));
 }
 
 #[test]
@@ -76,11 +82,11 @@ fn nested_terms_have_a_limit() {
     ] {
         let nested = |levels| [&[131][..], &opening.repeat(levels), &[106, 106]].concat();
         assert_eq!(
-            problem(&nested(1_000_000)),
+            error_message(&nested(1_000_000)),
             DecodeError::Deep(MAX_TERM_DEPTH).to_string()
         );
         assert_eq!(
-            problem(&nested(MAX_TERM_DEPTH + 1)),
+            error_message(&nested(MAX_TERM_DEPTH + 1)),
             DecodeError::Deep(MAX_TERM_DEPTH).to_string()
         );
     }
@@ -139,11 +145,11 @@ fn a_term_inside_a_name_is_no_name() {
         tag::EXPORT,
     ] {
         assert_eq!(
-            problem(&[&[131, tag], &pid[..]].concat()),
+            error_message(&[&[131, tag], &pid[..]].concat()),
             DecodeError::Other("an atom").to_string()
         );
         assert_eq!(
-            problem(&[&[131][..], &[tag].repeat(1_000_000)].concat()),
+            error_message(&[&[131][..], &[tag].repeat(1_000_000)].concat()),
             DecodeError::Other("an atom").to_string()
         );
     }
@@ -173,7 +179,10 @@ fn what_erlang_has_not_is_refused() {
         (&[0], DecodeError::Tag(0)),
     ];
     for (bytes, expected) in cases {
-        assert_eq!(problem(&[&[131], bytes].concat()), expected.to_string());
+        assert_eq!(
+            error_message(&[&[131], bytes].concat()),
+            expected.to_string()
+        );
     }
 }
 

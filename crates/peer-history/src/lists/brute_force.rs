@@ -18,6 +18,9 @@ use crate::{Operation, Outcome, Verdict};
 
 const KEYS: [&str; 3] = ["x", "y", "z"];
 
+/// The time slot of the final read. Each other transaction has ended before it.
+const FINAL_SLOT: u64 = 20;
+
 type State = BTreeMap<String, Vec<u64>>;
 
 struct Execution {
@@ -151,7 +154,12 @@ fn random_history(random: &mut Xoshiro256PlusPlus, ends_with_read: bool) -> Vec<
     if ends_with_read {
         let steps = KEYS.map(|key| Step::Read(key.to_owned())).to_vec();
         let lists = execute(&steps, latest(&states)).lists;
-        record(&mut history, steps, Outcome::Ok(lists), 20..=20);
+        record(
+            &mut history,
+            steps,
+            Outcome::Ok(lists),
+            FINAL_SLOT..=FINAL_SLOT,
+        );
     }
     history.sort_by_key(|transaction| transaction.begin);
     history
@@ -198,6 +206,7 @@ fn random_reply(
 
 /// Adds a transaction of a new client. It runs during `slots`, which are two seconds apart and last
 /// one second each.
+/// Adds a transaction that runs from the start of its first time slot to the end of its last.
 fn record(
     history: &mut Vec<Transaction>,
     steps: Vec<Step>,

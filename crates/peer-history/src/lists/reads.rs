@@ -16,6 +16,7 @@ pub(super) fn check(
     isolation: Isolation,
     anomalies: &mut Anomalies,
 ) {
+    // The order of the list's values is that of its longest read.
     let is_longest = |read: &&Read<'_>| read.values.len() == list.order.len();
     let Some(longest) = list.reads.iter().find(is_longest) else {
         return;

@@ -190,11 +190,11 @@ fn unknown_and_repeated_transactions_are_not_blamed() {
 
 #[test]
 fn a_cycle_is_explained_by_whole_transactions_and_one_sentence_for_each_dependency() {
-    let checked = check(
+    let result = check(
         &history("z+9; x=4 z=9 y+1; y+2 w=; w+3 x+4; y=12"),
         Serializable,
     );
-    let edges: Vec<_> = checked
+    let edges: Vec<_> = result
         .violation
         .iter()
         .flat_map(|violation| &violation.cycle)
@@ -211,7 +211,7 @@ fn a_cycle_is_explained_by_whole_transactions_and_one_sentence_for_each_dependen
         "T3 comes before T1, because T1 read the 4 that T3 appended to x",
         "so T1 would have to come before itself",
     ];
-    assert_eq!(explanation(checked), expected);
+    assert_eq!(explanation(result), expected);
 }
 
 #[test]
@@ -281,12 +281,12 @@ fn a_long_chain_neither_overflows_the_stack_nor_lengthens_the_cycle() {
         )
     };
     let stale = (vec![Step::Read("k0".to_owned())], Outcome::Ok(vec![vec![]]));
-    let checked = check(
+    let result = check(
         &sequence((0..20_000).map(append).chain([stale])),
         StrictSerializable,
     );
     assert_eq!(
-        checked
+        result
             .violation
             .unwrap()
             .rows

@@ -216,12 +216,12 @@ fn replicas_that_disagree_are_shown_side_by_side() {
 
 #[test]
 fn duplicates_can_be_allowed() {
-    let checked = |records| {
+    let check_records = |records| {
         let history = sequence([append('a', 2), append('b', 3), reply(Read, records)]);
         decide::<Log<char>>(&history, true, AMPLE, Duration::ZERO)
     };
-    assert_eq!(checked("1a 2a 3b 3b 4a").verdict, Verdict::Valid);
-    assert_eq!(involved(checked("1a 2a")), [1, 2]);
+    assert_eq!(check_records("1a 2a 3b 3b 4a").verdict, Verdict::Valid);
+    assert_eq!(involved(check_records("1a 2a")), [1, 2]);
 }
 
 #[test]

@@ -169,7 +169,8 @@ impl Controller {
         self.report_spared_pages()
     }
 
-    /// During a recording, records the moment just before this sync completes or fails.
+    /// During a recording, records the moment just before this sync completes or fails. Records
+    /// nothing if the disk has lost track of the syncs, or if the caller no longer waits.
     fn record_crash_point(&mut self, sync: &PendingSync) {
         let is_tracking = self.is_tracking();
         let Some(recorder) = &mut self.recorder else {

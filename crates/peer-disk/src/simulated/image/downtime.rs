@@ -99,8 +99,10 @@ impl Image {
             return self.adopt_all();
         }
 
+        // Whatever the test has created so far counts as synced, also outside the directory.
         self.synced_before = timestamp_barrier();
 
+        // The test has changed each inode whose stamp differs from the one at the peer's exit.
         let mut changed = Vec::new();
         for (path, metadata) in self.walk_with_root()? {
             let stamp_at_exit = self.stamps_at_exit.get(&BirthId::new(&metadata));
@@ -125,6 +127,7 @@ impl Image {
             *stamp = ChangeStamp::new(&root);
         }
 
+        // A later change by the test must get a later timestamp than the new stamp has.
         timestamp_barrier();
         Ok(())
     }

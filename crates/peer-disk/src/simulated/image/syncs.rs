@@ -69,6 +69,8 @@ impl Image {
 
         // A file that the peer creates after this sync must get a later timestamp than `began`.
         timestamp_barrier();
+
+        // If this sync fails, the time from before the whole change is restored.
         let previous = mem::replace(&mut self.synced_before, began);
         self.undo.synced_before.get_or_insert(previous);
         Ok(())
@@ -90,6 +92,7 @@ impl Image {
         if self.names.contains(file.id) {
             self.journal.complete_names();
         }
+
         self.contents.save_whole_next_time(file.id);
         self.sync(file)
     }

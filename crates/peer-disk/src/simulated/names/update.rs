@@ -144,10 +144,15 @@ impl<'a> NameUpdate<'a> {
         self.names.finder.count_names_read(listing.len());
 
         let durable = &self.record_mut(directory).children;
+        let has_changed = |name: &OsString| {
+            let listed_inode_number = listing.get(name).copied();
+            let durable_inode_number = durable.get(name).map(|id| id.number);
+            listed_inode_number != durable_inode_number
+        };
         let changed: BTreeSet<OsString> = listing
             .keys()
             .chain(durable.keys())
-            .filter(|&name| listing.get(name) != durable.get(name).map(|id| &id.number))
+            .filter(|name| has_changed(name))
             .cloned()
             .collect();
 
@@ -231,6 +236,8 @@ impl<'a> NameUpdate<'a> {
         self.unsettled.push(inode);
     }
 
+    /// Settles each inode in `unsettled`, including those that this adds in turn. The root has no
+    /// name in the image, so it is never settled.
     fn settle_all(&mut self) -> io::Result<()> {
         while let Some(inode) = self.unsettled.pop() {
             if inode.id != self.names.root.id && !self.settled.contains(&inode.id) {

@@ -120,10 +120,11 @@ pub(super) fn may_send_to_ip(call: c_long, args: [u64; 6]) -> bool {
         return false;
     }
     let Some(location) = AddressLocation::in_arguments(call, args) else {
-        // Even the length is in memory.
+        // `sendmsg` and `sendmmsg` have even the length in memory, so nothing can be ruled out.
         return true;
     };
 
+    // A `sockaddr_storage` can hold an address of any family.
     let lengths_of_ip_addresses = [
         size_of::<libc::sockaddr_in>(),
         size_of::<libc::sockaddr_in6>(),

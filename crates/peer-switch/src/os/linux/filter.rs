@@ -121,6 +121,7 @@ fn answer_calls(listener: &Listener) {
         let answer = match call.call {
             // This call comes from `is_installed`.
             Some(libc::SYS_connect) if call.args[0] as u32 == filter_tag() => Answer::Value(0),
+            // This is `PR_SET_DUMPABLE`, after which the caller's memory may no longer be opened.
             Some(libc::SYS_prctl) => {
                 memory.keep_open(call.tid);
                 Answer::Continue

@@ -135,6 +135,7 @@ impl FileDescription {
         }
         let path = snapshot.paths_after(file, losses).first()?;
 
+        // A change to a page is also lost if another loss hides it.
         let is_kept = |page| {
             !Loss::Page { file, page }.is_in(losses)
                 && snapshot.is_change_visible(file, page, losses)
