@@ -114,8 +114,8 @@ pub(crate) fn is_plain_write(notification: &Notification) -> bool {
     let Some(call) = notification.call else {
         return false;
     };
-    let is_synchronous =
-        call == libc::SYS_pwritev2 && notification.args[5] as u32 & WRITE_SYNC != 0;
+    let [.., pwritev2_flags] = notification.args;
+    let is_synchronous = call == libc::SYS_pwritev2 && pwritev2_flags as u32 & WRITE_SYNC != 0;
 
     WRITE_CALLS.contains(&call)
         && !is_synchronous

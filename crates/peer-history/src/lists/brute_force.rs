@@ -110,6 +110,8 @@ fn is_possible(
             continue;
         }
 
+        // `next` must see each transaction that precedes it in real time. `states[position + 1]` is
+        // the state after `done[position]`.
         let oldest_readable_state = match done.iter().rposition(must_precede_next) {
             Some(position) => position + 1,
             None => 0,

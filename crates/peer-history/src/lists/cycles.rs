@@ -149,6 +149,7 @@ fn build_graph<'a>(
     for edge in edges {
         let is_read_write = edge.reason.kind() == DependencyKind::ReadWrite;
         if is_read_write && class == CycleClass::NoAdjacentReadWrite {
+            // Under snapshot isolation, the reader has only started before the writer's commit.
             graph.add_edge(start(edge.from), commit(edge.to), Some(edge));
         } else {
             graph.add_edge(commit(edge.from), start(edge.to), Some(edge));

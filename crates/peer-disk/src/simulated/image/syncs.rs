@@ -93,6 +93,7 @@ impl Image {
             self.journal.complete_names();
         }
 
+        // The next sync that saves this file also saves the pages that a failed sync has dropped.
         self.contents.save_whole_next_time(file.id);
         self.sync(file)
     }

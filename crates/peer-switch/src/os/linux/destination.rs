@@ -93,13 +93,15 @@ pub(super) fn find<T>(
         return location.read_ip(&read).and_then(select);
     }
 
+    // The call is `sendmmsg`, or `sendmsg`, which has one header and no count.
+    let [_, first_header, count, ..] = args;
     let header_count = if call == libc::SYS_sendmmsg {
         // The kernel sends no more messages than this in one call.
-        (args[2] as u32).min(libc::UIO_MAXIOV as u32)
+        (count as u32).min(libc::UIO_MAXIOV as u32)
     } else {
         1
     };
-    let header_pointers = (args[1]..u64::MAX)
+    let header_pointers = (first_header..u64::MAX)
         .step_by(size_of::<libc::mmsghdr>())
         .take(header_count as usize);
 
