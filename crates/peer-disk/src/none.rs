@@ -11,12 +11,13 @@ use peer_report::facts::disk::sync_fault::SyncFault;
 
 use crate::crash::Recording;
 use crate::event::{Observer, SyncFollower};
+use crate::options::DeviceOptions;
 
 #[derive(Clone, Debug)]
 pub struct Device(Infallible);
 
 impl Device {
-    pub fn new(_: &Path, _: bool, _: bool, _: Observer) -> io::Result<Self> {
+    pub fn new(_: &Path, _: DeviceOptions, _: Observer) -> io::Result<Self> {
         Err(io::ErrorKind::Unsupported.into())
     }
 
@@ -60,7 +61,7 @@ impl Device {
         match self.0 {}
     }
 
-    pub async fn lose_power(&self, _tear: Option<u64>) -> io::Result<PowerLoss> {
+    pub async fn lose_power(&self, _tear_seed: Option<u64>) -> io::Result<PowerLoss> {
         match self.0 {}
     }
 

@@ -36,13 +36,12 @@ pub(crate) fn create(
 
     let mut reporter = Reporter::new(peer, owner);
     let observer = Box::new(move |event| reporter.report(event));
-    let device = peer_disk::Device::new(
-        &options.directory,
-        options.fillable,
-        options.incremental_syncs,
-        observer,
-    )
-    .map_err(setup_error)?;
+    let device_options = peer_disk::DeviceOptions {
+        is_fillable: options.fillable,
+        has_incremental_syncs: options.incremental_syncs,
+    };
+    let device = peer_disk::Device::new(&options.directory, device_options, observer)
+        .map_err(setup_error)?;
     Ok(Arc::new(SimulatedDisk(device)))
 }
 

@@ -31,17 +31,18 @@
 //! # }
 //! ```
 
+mod any_history;
 mod choices;
 mod client;
 mod final_reads;
 mod handle;
 mod keys;
 mod log;
-mod recording;
 mod request_error;
 mod requests;
 mod workload;
 
+pub(crate) use any_history::{AnyHistory, ChangeCounts, find_violation};
 pub use client::{Client, Invocation};
 pub use handle::History;
 pub(crate) use handle::install_observer;
@@ -51,6 +52,5 @@ pub use peer_history::{
     LogOutput, Model, Operation, Outcome, RegisterInput, RegisterOutput, Registers, Set, SetInput,
     Step, Verdict,
 };
-pub(crate) use recording::{AnyHistory, ChangeCounts, find_violation};
 pub use request_error::RequestError;
 pub use workload::Workload;

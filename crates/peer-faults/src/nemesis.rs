@@ -11,7 +11,6 @@
 // 3. `trial` records each `injection`, for the report, the shrinker and the campaign. `coverage`
 //    and `untested` warn of the faults that tested nothing.
 
-mod bad_fault;
 mod builder;
 mod coverage;
 mod custom;
@@ -20,6 +19,7 @@ pub(crate) mod drawing;
 mod fault;
 pub(crate) mod file;
 mod injection;
+mod invalid_fault;
 mod nodes;
 mod player;
 mod recovery;
@@ -37,7 +37,7 @@ pub use builder::Nemesis;
 pub(crate) use drawing::guide::Guide;
 pub(crate) use drawing::round_events::RoundEvents;
 pub use fault::Fault;
-pub(crate) use injection::Injection;
+pub(crate) use injection::{Circumstances, Injection};
 pub(crate) use schedule::Schedule;
 pub(crate) use settings::{DEFAULT_SHRINK_TIME, PLAYED_FILE, SCHEDULE_FILE, shrink_limit};
 pub(crate) use trial::{CampaignEligibility, CampaignRound, Plan, Trial, watch_histories};

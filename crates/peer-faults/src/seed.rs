@@ -111,14 +111,14 @@ mod tests {
             );
         }
         assert_eq!(SeedVersion::of_seed(random_seed()), SeedVersion::Holding);
-        for drawing in [
+        for version in [
             SeedVersion::WithoutRoles,
             SeedVersion::WithRoles,
             SeedVersion::Varied,
             SeedVersion::Holding,
             SeedVersion::Combined,
         ] {
-            assert_eq!(SeedVersion::of_seed(drawing.round_seed(7, 2)), drawing);
+            assert_eq!(SeedVersion::of_seed(version.round_seed(7, 2)), version);
         }
     }
 

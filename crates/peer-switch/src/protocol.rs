@@ -26,14 +26,21 @@ use crate::subnet::Subnet;
 /// The argument that makes a process a switch.
 pub const SWITCH_ARGUMENT: &str = "--peer-switch=1";
 
-/// The first message to a switch. The answer is an `Option<(bool, String)>`, which is `None` on
-/// success. On failure, the `bool` says whether the system refused to support a network, and the
-/// `String` is the error text.
+/// The first message to a switch. The answer is an `Option<SetupFailure>`, which is `None` on
+/// success.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Setup {
     pub id: u32,
     pub subnet: Subnet,
     pub seed: u64,
+}
+
+/// Why a switch could not set up its network.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct SetupFailure {
+    /// Whether the system has refused to support a network.
+    pub is_refused: bool,
+    pub message: String,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -14,7 +14,9 @@ use rustix::io::Errno;
 use crate::forwarder::{Forwarder, PROBES};
 use crate::frame::{self, ConnectionEnd, FrameSize};
 use crate::os::{self, Fabric};
-use crate::protocol::{self, Request, SWITCH_ARGUMENT, Setup, SocketArguments, Traffic};
+use crate::protocol::{
+    self, Request, SWITCH_ARGUMENT, Setup, SetupFailure, SocketArguments, Traffic,
+};
 use crate::rule::{Direction, MemberSet, Rule};
 use crate::subnet::{NODE_MEMBERS, Subnet, TEST_MEMBER, member_name};
 
@@ -60,9 +62,9 @@ fn set_up(origin: &UnixStream) -> io::Result<Switch> {
     let setup = protocol::receive(origin)?;
     let switch = Switch::new(setup);
 
-    let failure = switch.as_ref().err().map(|error| {
-        let is_refused = error.kind() == io::ErrorKind::Unsupported;
-        (is_refused, error.to_string())
+    let failure = switch.as_ref().err().map(|error| SetupFailure {
+        is_refused: error.kind() == io::ErrorKind::Unsupported,
+        message: error.to_string(),
     });
     protocol::send(origin, &failure)?;
     switch

@@ -18,19 +18,25 @@ const MIN_NAME_WIDTH: usize = 5;
 /// A function that returns the display name of a member.
 type NameOf<'a> = &'a dyn Fn(u8) -> String;
 
-/// Formats the traffic for the report of a scope. `owns_network` is false if the network belongs to
-/// an enclosing group, in which case the counts include the frames of the group's other tests.
+/// To whom a network belongs, as seen from the scope that reports its traffic.
+#[derive(Clone, Copy, Debug)]
+pub enum NetworkOwner {
+    ThisScope,
+    /// The counts then include the frames of the group's other tests.
+    EnclosingGroup,
+}
+
+/// Formats the traffic for the report of a scope.
 pub fn format_summary(
     traffic: &Traffic,
     setup: Setup,
-    owns_network: bool,
+    owner: NetworkOwner,
     name_of: NameOf<'_>,
 ) -> String {
     let Setup { subnet, seed, .. } = setup;
-    let since = if owns_network {
-        ""
-    } else {
-        " since its group began"
+    let since = match owner {
+        NetworkOwner::ThisScope => "",
+        NetworkOwner::EnclosingGroup => " since its group began",
     };
 
     if traffic.pairs.is_empty() {

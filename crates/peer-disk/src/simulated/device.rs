@@ -20,6 +20,7 @@ use super::queue::SuspendedCall;
 use super::recorder::Recorder;
 use crate::crash::Recording;
 use crate::event::{Observer, SyncFollower};
+use crate::options::DeviceOptions;
 use crate::os;
 
 /// A handle to one simulated disk. Most methods send a job to the disk's controller thread, which
@@ -32,15 +33,9 @@ pub struct Device {
 }
 
 impl Device {
-    /// Creates the disk for the directory of a peer. The two flags are its options `fillable` and
-    /// `incremental_syncs`.
-    pub fn new(
-        directory: &Path,
-        is_fillable: bool,
-        is_incremental: bool,
-        observer: Observer,
-    ) -> io::Result<Self> {
-        let image = Image::empty(&directory.canonicalize()?, is_incremental)?;
+    /// Creates the disk for the directory of a peer.
+    pub fn new(directory: &Path, options: DeviceOptions, observer: Observer) -> io::Result<Self> {
+        let image = Image::empty(&directory.canonicalize()?, options.has_incremental_syncs)?;
         let faults = Faults::new(observer);
         let shared = Arc::clone(&faults.shared);
 
@@ -50,7 +45,7 @@ impl Device {
         })?;
 
         let mut rules = os::base_rules();
-        if is_fillable {
+        if options.is_fillable {
             rules.extend(os::write_rules());
         }
         Ok(Self {

@@ -32,7 +32,8 @@ impl ClockDevice for NodeClock {
         let was_wrong = self.clock.error().is_some();
         let active = self.begin(operation, fault)?;
 
-        // A jump that undoes the others is a healing, which needs no reader.
+        // A jump that makes the clock right again heals it. So there is no warning if the node
+        // never reads the clock after that jump.
         if was_wrong && self.clock.error().is_none() {
             active.unread.withdraw();
             self.heal()?;

@@ -14,7 +14,7 @@ const HARMLESS_STEP: Duration = Duration::from_secs(1);
 
 const MORE_PATIENCE: &str = "`Clocks::of(..).patience(time)`";
 
-/// A clock has one message for each topic.
+/// Returns the topic of a shortfall. A clock raises only one message for each topic.
 pub(super) fn topic(shortfall: &Shortfall) -> &'static str {
     match shortfall {
         Shortfall::Computation { .. } => "computation",

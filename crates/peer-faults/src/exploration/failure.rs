@@ -130,7 +130,7 @@ pub(super) fn describe_state(
         None => format!("at the end of the workload, with {acknowledged}"),
     };
 
-    let account = CrashDescription::new(&point.snapshot, losses);
+    let description = CrashDescription::new(&point.snapshot, losses);
     if losses.is_empty() && !point.snapshot.has_dropped_pages() {
         format!(
             "a power loss {moment}\n\
@@ -138,7 +138,7 @@ pub(super) fn describe_state(
              check is wrong"
         )
     } else {
-        format!("a power loss {moment}\nthe unsynced changes, in pages of 4096 bytes:{account}")
+        format!("a power loss {moment}\nthe unsynced changes, in pages of 4096 bytes:{description}")
     }
 }
 

@@ -56,6 +56,13 @@ pub(super) async fn shrink(
 
 /// Splits the losses into ever smaller parts. For each size, returns each part alone, and then the
 /// losses without each part.
+///
+/// ```text
+/// size   each part alone   without each part
+/// 3      abc               (nothing)
+/// 2      ab, c             c, ab
+/// 1      a, b, c           bc, ac, ab
+/// ```
 fn with_fewer_losses(losses: &[Loss]) -> impl Iterator<Item = Vec<Loss>> {
     let halve = |size: &usize| (*size > 1).then(|| size.div_ceil(2));
     let sizes = iter::successors(Some(losses.len().max(1)), halve);

@@ -11,9 +11,9 @@ use peer_node::diag::error::{DetailedKind, Error};
 use peer_node::diag::failure::{Failure, Result};
 use peer_runtime::verdicts::observation::PollingCode;
 
+use super::any_history::scale_limit;
 use super::client::Client;
 use super::handle::History;
-use super::recording::scale_limit;
 use super::workload::PAUSE_AFTER_ERROR;
 
 /// How often the time-out of a final read doubles at most.

@@ -15,9 +15,9 @@ use peer_history::{
 use peer_node::diag::failure::{Failure, Result};
 use tokio::sync::oneshot;
 
+use super::any_history::{self, AnyHistory};
 use super::client::Client;
 use super::log::{HistoryOwner, OperationLog, SharedLog};
-use super::recording::{self, AnyHistory};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(1);
 const DEFAULT_INTERVAL: Duration = Duration::from_millis(10);
@@ -199,10 +199,10 @@ impl<C: Checker> History<C> {
     #[must_use]
     pub fn verdict(&self) -> Verdict {
         let limits = Limits {
-            time: recording::scale_limit(self.limits.time),
+            time: any_history::scale_limit(self.limits.time),
             ..self.limits
         };
-        recording::check(&self.log, self.rules, limits)
+        any_history::check(&self.log, self.rules, limits)
     }
 
     /// Checks the operations recorded so far with your own `rules` instead of those of `C`, on the

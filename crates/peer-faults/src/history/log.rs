@@ -181,14 +181,14 @@ impl<C: Checker> OperationLog<C> {
         self.choices.random(client, count, seed)
     }
 
-    /// Lets a request wait longer, although it has exceeded its time-out. That requires a schedule
-    /// with a patience above `waited`, and that at most half of the clients do so, counting this
-    /// one.
+    /// Lets a request wait longer, although it has exceeded its time-out. The schedule must give
+    /// the clients a patience above `waited`. At most half of the clients may wait longer at once,
+    /// counting this one.
     pub(super) fn extend_wait(&self, waited: Duration) -> Option<ExtendedWait> {
         let patience = self.client_timing.patience?;
         let client_count = *self.workload.upgrade()?;
 
-        // The log has one reference itself.
+        // Each `ExtendedWait` holds one reference, and the log holds one more.
         let other_extended_waits = Arc::strong_count(&self.extended_waits) - 1;
         if other_extended_waits >= client_count / 2 {
             return None;

@@ -17,13 +17,13 @@ use peer_runtime::scope::{self, Scope};
 use peer_runtime::verdicts::observation::PollingCode;
 use peer_runtime::verdicts::warning::{IncidentPolicy, Warning};
 
-use super::bad_fault::InvalidFault;
 use super::custom::CustomFaults;
 use super::drawing::combination::{self, DrawnRound, MIN_TIME_LIMIT, TestSettings};
 use super::drawing::defaults;
 use super::drawing::spec::ScheduleSpec;
 use super::drawing::variation::{self, Additions};
 use super::fault::Fault;
+use super::invalid_fault::InvalidFault;
 use super::nodes::cluster::Cluster;
 use super::nodes::evidence::nemesis_error;
 use super::nodes::roles::{RoleFinder, Roles};
@@ -420,7 +420,8 @@ impl<'a> Nemesis<'a> {
             return Err("no nodes were passed to `Nemesis::new`".into());
         }
         let definitions = self.listed_faults().filter_map(Fault::custom_definition);
-        let customs = CustomFaults::from_definitions(definitions).map_err(|why| why.to_string())?;
+        let custom_faults =
+            CustomFaults::from_definitions(definitions).map_err(|why| why.to_string())?;
         let owns_nodes = owns_all(&scope, &self.nodes);
 
         let recovery = Recovery {
@@ -433,7 +434,7 @@ impl<'a> Nemesis<'a> {
             nodes: self.nodes.clone(),
             scope,
             net: Net::current(),
-            customs,
+            custom_faults,
         };
         let player = Player::new(cluster, mem::take(&mut self.roles), recovery);
 
@@ -657,12 +658,7 @@ fn draw_varied_plan(
     let round = varied.unwrap_or_else(|_| with_usual_limit(ordinary));
 
     // A long round exceeds the usual limit only as far as it stays within half of the `timetrap`.
-    let mut time_limit = round.time_limit;
-    if let Some(timetrap) = trial.timetrap {
-        let elapsed = player.cluster.scope.started_at().elapsed();
-        time_limit = time_limit.min((timetrap / 2).saturating_sub(elapsed));
-    }
-    let time_limit = time_limit.max(usual_limit);
+    let time_limit = limit_to_half_of_timetrap(player, round.time_limit).max(usual_limit);
 
     Plan {
         schedule: round.schedule,
@@ -673,6 +669,16 @@ fn draw_varied_plan(
         time_limit,
         is_long: time_limit > usual_limit,
     }
+}
+
+/// Shortens `limit`, which counts from now, so that it ends within the first half of the test's
+/// `timetrap`.
+fn limit_to_half_of_timetrap(player: &Player<'_>, limit: Duration) -> Duration {
+    let Some(timetrap) = player.trial.timetrap else {
+        return limit;
+    };
+    let elapsed = player.cluster.scope.started_at().elapsed();
+    limit.min((timetrap / 2).saturating_sub(elapsed))
 }
 
 impl fmt::Debug for Nemesis<'_> {

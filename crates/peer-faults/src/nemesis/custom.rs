@@ -8,7 +8,7 @@ use std::sync::Arc;
 use peer_node::diag::failure::Result;
 use peer_runtime::control::peer::Peer;
 
-use super::bad_fault::InvalidFault;
+use super::invalid_fault::InvalidFault;
 
 /// The function `begin` or `end` of a custom fault.
 ///
@@ -78,19 +78,19 @@ impl CustomFaults {
     pub(super) fn from_definitions<'a>(
         definitions: impl Iterator<Item = (&'a str, Custom)>,
     ) -> Result<Self, InvalidFault> {
-        let mut customs = Self::default();
+        let mut custom_faults = Self::default();
         for (name, custom) in definitions {
             if name.trim().is_empty() || name.contains(char::is_control) {
                 return Err(InvalidFault::CustomName(name.to_owned()));
             }
 
-            match customs.find(name) {
+            match custom_faults.find(name) {
                 Some(known) if known.is_same_definition(&custom) => {}
                 Some(_) => return Err(InvalidFault::AmbiguousCustom(name.to_owned())),
-                None => customs.0.push((name.to_owned(), custom)),
+                None => custom_faults.0.push((name.to_owned(), custom)),
             }
         }
-        Ok(customs)
+        Ok(custom_faults)
     }
 
     /// Returns the fault with this name, or an error that lists the known names.

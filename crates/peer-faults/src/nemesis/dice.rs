@@ -6,7 +6,7 @@ use std::time::Duration;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
 
-use super::bad_fault::InvalidFault;
+use super::invalid_fault::InvalidFault;
 use super::schedule::{MAX_DURATION, Target};
 
 /// The source of random choices. It uses only the generator's raw output, because a new release of

@@ -21,7 +21,7 @@ mod values;
 use std::time::Duration;
 
 use self::error::{LineError, ParseError};
-use super::bad_fault::InvalidFault;
+use super::invalid_fault::InvalidFault;
 use super::schedule::{HEADER, Schedule, Step, Target, VERSIONS, same_node_origin};
 use super::words::{self, Word};
 

@@ -25,6 +25,16 @@ pub(crate) struct Injection {
     pub(super) healed: Option<Duration>,
 }
 
+/// What a campaign counts an injection under.
+pub(crate) struct Circumstances {
+    /// The name of the fault, as the test has configured it.
+    pub(crate) fault: String,
+    /// The roles of the hit nodes, separated by commas. Empty if none is known.
+    pub(crate) roles: String,
+    /// The event that has triggered the fault. Empty if the fault has no trigger.
+    pub(crate) event: String,
+}
+
 impl Injection {
     /// Whether the fault has certainly done nothing.
     pub(super) fn was_idle(&self) -> bool {
@@ -35,15 +45,19 @@ impl Injection {
         self.healed.is_some() && !self.took_effect && is_harmless_without_effect
     }
 
-    /// Names the fault, the roles of its nodes and its event. The latter two may be empty.
-    pub(crate) fn circumstances(&self) -> [String; 3] {
+    /// Names the fault, the roles of its nodes and its event.
+    pub(crate) fn circumstances(&self) -> Circumstances {
         let mut fault = self.played.action.configured_name();
         if self.targets_all {
             fault.push_str(" all");
         }
         let roles = self.roles.join(", ");
         let event = self.played.event().map(ToString::to_string);
-        [fault, roles, event.unwrap_or_default()]
+        Circumstances {
+            fault,
+            roles,
+            event: event.unwrap_or_default(),
+        }
     }
 }
 

@@ -16,8 +16,8 @@ use peer_runtime::verdicts::pending_warning::WarningMessage;
 use peer_runtime::verdicts::warning::Warning;
 use tokio::sync::{mpsc, watch};
 
-use super::bad_fault::InvalidFault;
 use super::coverage::FaultCoverage;
+use super::invalid_fault::InvalidFault;
 use super::nodes::cluster::Cluster;
 use super::nodes::crashes;
 use super::nodes::evidence::{FaultEvidence, nemesis_error};
@@ -349,7 +349,7 @@ impl<'a> Player<'a> {
         let Action::Custom(name) = &step.action else {
             return false;
         };
-        let custom = self.cluster.customs.named(name);
+        let custom = self.cluster.custom_faults.named(name);
         custom.is_ok_and(|custom| !custom.stops_node)
     }
 }

@@ -14,6 +14,7 @@ use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::eventually;
 use peer_runtime::verdicts::incidents::Incidents;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
+use peer_runtime::verdicts::verdict::{IncidentJudgement, judge_warning_of_test};
 use peer_runtime::verdicts::warning::Warning;
 
 use super::nodes::evidence::{FaultEvidence, nemesis_error};
@@ -195,7 +196,8 @@ impl Recovery {
 
         // A node may need much longer than the others, for example until TCP retransmits after a
         // long partition. So it gets the whole recovery time if the warning would fail the test.
-        let would_fail_test = policy.is_strict && !policy.allows(Warning::History);
+        let judgement = judge_warning_of_test(Warning::History, policy);
+        let would_fail_test = matches!(judgement, IncidentJudgement::Fails(_));
         let limit = if would_fail_test {
             self.limit
         } else {

@@ -4,13 +4,14 @@ use peer_disk::SyncMoment;
 use peer_runtime::control::peer::Peer;
 
 use super::nodes::cluster::Cluster;
+use super::nodes::roles::FoundHolder;
 use super::schedule::{Action, Event, RoleHolder, Step, Target};
 
 pub(super) struct ResolvedTarget {
     /// The nodes that the fault hits. A role may add a peer that is no node of the nemesis.
     pub(super) nodes: Vec<Peer>,
     /// The roles that are known to have a node at that moment, each with that node.
-    pub(super) holders: Vec<(String, Peer)>,
+    pub(super) holders: Vec<FoundHolder>,
 }
 
 /// The event that has triggered a fault.
@@ -54,11 +55,11 @@ impl ResolvedTarget {
     }
 
     /// Returns the roles of the nodes that the fault hits, each with its node.
-    pub(super) fn hit_roles(&self) -> impl Iterator<Item = &(String, Peer)> {
-        self.holders.iter().filter(|(_, holder)| {
+    pub(super) fn hit_roles(&self) -> impl Iterator<Item = &FoundHolder> {
+        self.holders.iter().filter(|holder| {
             self.nodes
                 .iter()
-                .any(|node| node.handle.is_same_peer(&holder.handle))
+                .any(|node| node.handle.is_same_peer(&holder.node.handle))
         })
     }
 
@@ -66,7 +67,7 @@ impl ResolvedTarget {
     /// example: `leader, after it printed "Won"`.
     pub(super) fn remark(&self, step: &Step, trigger: Option<ObservedEvent<'_>>) -> String {
         let mut parts = Vec::new();
-        for (role, node) in self.hit_roles() {
+        for FoundHolder { role, node } in self.hit_roles() {
             if self.nodes.len() == 1 {
                 parts.push(role.clone());
             } else {
@@ -93,10 +94,10 @@ impl ResolvedTarget {
 }
 
 /// Returns the holders that are among the nodes of the nemesis, with their ranks.
-pub(super) fn holders_by_rank(cluster: &Cluster, holders: &[(String, Peer)]) -> Vec<RoleHolder> {
+pub(super) fn holders_by_rank(cluster: &Cluster, holders: &[FoundHolder]) -> Vec<RoleHolder> {
     holders
         .iter()
-        .filter_map(|(role, node)| {
+        .filter_map(|FoundHolder { role, node }| {
             Some(RoleHolder {
                 role: role.clone(),
                 rank: cluster.rank_of(node)?,

@@ -8,14 +8,13 @@ use std::time::{Duration, Instant};
 use peer_base::util::io_thread;
 use peer_disk::SyncHold;
 use peer_node::diag::error::Error;
-use peer_runtime::control::peer::Peer;
 use tokio::sync::{mpsc, watch};
 
 use super::coverage::{FaultCoverage, Overlaps};
 use super::injection::Injection;
 use super::nodes::cluster::Cluster;
 use super::nodes::inject::Injector;
-use super::nodes::roles::Roles;
+use super::nodes::roles::{FoundHolder, Roles};
 use super::nodes::triggers::EventSource;
 use super::recovery::Recovery;
 use super::resolved_target::{ObservedEvent, ResolvedTarget};
@@ -114,7 +113,7 @@ impl FaultRunner<'_, '_, '_> {
         let holders = Cell::new(Vec::new());
         let looking_up_roles = async {
             if !delay.is_zero() && matches!(step.target, Target::Source | Target::Ranks(_)) {
-                holders.set(self.roles.find_other_holders("", &[]).await);
+                holders.set(self.roles.look_up_holders(None, &[]).await);
             }
         };
 
@@ -154,7 +153,7 @@ impl FaultRunner<'_, '_, '_> {
         &self,
         step: &Step,
         source_rank: usize,
-        holders: &Cell<Vec<(String, Peer)>>,
+        holders: &Cell<Vec<FoundHolder>>,
     ) -> Option<ResolvedTarget> {
         let all_nodes = &self.cluster.nodes;
         let nodes = match &step.target {
@@ -163,7 +162,10 @@ impl FaultRunner<'_, '_, '_> {
             Target::Source | Target::Same => vec![all_nodes[source_rank].clone()],
             Target::Role(role) => {
                 let node = self.roles.holder_within(role, MAX_EXTENSION).await?;
-                holders.set(vec![(role.clone(), node.clone())]);
+                holders.set(vec![FoundHolder {
+                    role: role.clone(),
+                    node: node.clone(),
+                }]);
                 vec![node]
             }
         };
@@ -227,7 +229,10 @@ impl FaultRunner<'_, '_, '_> {
         let injection = Injection {
             index,
             played,
-            roles: target.hit_roles().map(|(role, _)| role.clone()).collect(),
+            roles: target
+                .hit_roles()
+                .map(|holder| holder.role.clone())
+                .collect(),
             ranks: target.ranks(self.cluster),
             targets_all: self.targets_all_nodes(index),
             took_effect: false,

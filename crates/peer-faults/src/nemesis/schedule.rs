@@ -511,13 +511,10 @@ impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::All => f.write_str("all"),
-            Self::Ranks(ranks) => f.write_str(
-                &ranks
-                    .iter()
-                    .map(usize::to_string)
-                    .collect::<Vec<_>>()
-                    .join(","),
-            ),
+            Self::Ranks(ranks) => {
+                let ranks: Vec<String> = ranks.iter().map(usize::to_string).collect();
+                f.write_str(&ranks.join(","))
+            }
             Self::Role(name) => f.write_str(name),
             Self::Source => f.write_str("it"),
             Self::Same => f.write_str("same node"),

@@ -103,9 +103,10 @@ impl Scheduler<'_, '_> {
         let needs_syncs = self.round_log.is_some() || has_sync_triggers;
         let needs_events = self.round_log.is_some() || self.schedule.has_triggers();
         let syncs_to_hold = needs_syncs.then(|| armed.borrow().wanted.clone());
-        let listening = triggers::listen(&self.cluster.nodes, syncs_to_hold, |sign, source| {
-            self.handle_event(&armed, sign, source);
-        });
+        let listening =
+            triggers::listen(&self.cluster.nodes, syncs_to_hold, |node_event, source| {
+                self.handle_event(&armed, node_event, source);
+            });
 
         tokio::select! {
             biased;
@@ -118,18 +119,20 @@ impl Scheduler<'_, '_> {
     fn handle_event(
         &self,
         armed: &RefCell<ArmedSteps<'_>>,
-        sign: NodeEvent<'_>,
+        node_event: NodeEvent<'_>,
         mut source: EventSource,
     ) {
         if let Some(log) = self.round_log {
             let started_at = self.cluster.scope.started_at();
             let at = source.at.saturating_duration_since(started_at);
-            log.lock().add(sign, source.rank, at);
+            log.lock().add(node_event, source.rank, at);
         }
 
         let fired = self.board.read(|faults| {
             let can_fire = |step: &Step| self.can_fire(step, &source);
-            armed.borrow_mut().fire(sign, source.rank, faults, can_fire)
+            armed
+                .borrow_mut()
+                .fire(node_event, source.rank, faults, can_fire)
         });
         let Some(index) = fired else {
             return;
@@ -142,7 +145,7 @@ impl Scheduler<'_, '_> {
         let Some(awaited_event) = step.event() else {
             return;
         };
-        let event = match sign {
+        let event = match node_event {
             NodeEvent::Sync(moment, path) => Event::Sync(moment, path.display().to_string()),
             NodeEvent::Line(_) => awaited_event.clone(),
         };
@@ -174,7 +177,7 @@ impl Scheduler<'_, '_> {
             Start::Now { overlaps, .. } => {
                 overlaps.planned.is_empty() && overlaps.actual.is_empty()
             }
-            Start::AfterEvent { .. } => self.board.read(|faults| faults.0.is_empty()),
+            Start::AfterEvent { .. } => self.board.read(|faults| faults.is_empty()),
         };
         let source_rank = match &start {
             Start::Now { .. } => None,
@@ -280,7 +283,8 @@ impl Scheduler<'_, '_> {
     }
 
     /// Waits for the rest of the schedule. This always requires progress of the clients, even if
-    /// the test requires none between its faults. Returns when the last fault was healed.
+    /// the test requires none between its faults. Returns the time at which the last fault was
+    /// healed.
     async fn wait_at_end_of_pass(&self) -> Result<Instant, Stall> {
         self.has_recovered.set(false);
         let operations = if self.recovery.operations == 0 {
@@ -292,14 +296,14 @@ impl Scheduler<'_, '_> {
     }
 
     /// Waits for `time` without a fault, and for so many successful operations. Begins again if a
-    /// trigger fires meanwhile. Returns when the last fault was healed.
+    /// trigger fires meanwhile. Returns the time at which the last fault was healed.
     async fn wait_for_recovery(&self, time: Duration, operations: usize) -> Result<Instant, Stall> {
         loop {
             self.board.until_empty().await;
             let healed_at = Instant::now();
 
-            // The armings of triggers divide a gap into several waits, of which only the first
-            // needs progress.
+            // Each step that arms a trigger divides a gap into two waits. Only the first wait of a
+            // gap needs progress.
             let operations = if self.has_recovered.get() {
                 0
             } else {
@@ -420,7 +424,7 @@ impl Scheduler<'_, '_> {
         assumed: &[RoleHolder],
     ) -> ResolvedTarget {
         let nodes = &self.cluster.nodes;
-        let holders = self.roles.find_other_holders("", assumed).await;
+        let holders = self.roles.look_up_holders(None, assumed).await;
         let actual = holders_by_rank(self.cluster, &holders);
         let followed_ranks = roles::translate_ranks(ranks, nodes.len(), assumed, &actual);
 
@@ -444,8 +448,11 @@ impl Scheduler<'_, '_> {
             .await
             .map_err(|last_attempt| Stall::vacant_role(role, last_attempt))?;
 
-        let mut holders = vec![(role.to_owned(), node.clone())];
-        holders.extend(self.roles.find_other_holders(role, &[]).await);
+        let mut holders = vec![roles::FoundHolder {
+            role: role.to_owned(),
+            node: node.clone(),
+        }];
+        holders.extend(self.roles.look_up_holders(Some(role), &[]).await);
         Ok(ResolvedTarget {
             nodes: vec![node],
             holders,

@@ -153,7 +153,7 @@ mod tests {
             warnings.push(warning);
         }
         RoundEffects {
-            warnings: warnings,
+            warnings,
             had_overlap: false,
             has_passed: true,
         }

@@ -15,11 +15,12 @@ use peer_runtime::options::Endpoint;
 use peer_runtime::process::client::SupervisedProcess;
 use peer_runtime::verdicts::fault_band::FaultBand;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
+use peer_switch::forward;
 use peer_switch::network::{Network, run_blocking};
 use peer_switch::protocol::{Hits, Request, Traffic};
 use peer_switch::rule::{MemberSet, Rule};
 use peer_switch::subnet::{NODE_MEMBERS, TEST_MEMBER, member_name};
-use peer_switch::{forward, traffic};
+use peer_switch::traffic::{self, NetworkOwner};
 use tokio::task::AbortHandle;
 
 /// The environment variable that can turn the seccomp filter off.
@@ -178,10 +179,13 @@ impl NetworkSession {
 
     /// Adds the summary of the traffic, its full table and the captured packets to a report.
     fn add_details(&self, report: &mut NetworkReport, traffic: &Traffic) -> io::Result<()> {
-        let owns_network = self.switch.is_some();
+        let owner = if self.switch.is_some() {
+            NetworkOwner::ThisScope
+        } else {
+            NetworkOwner::EnclosingGroup
+        };
         let display_name = |member| self.display_name(member);
-        let summary =
-            traffic::format_summary(traffic, self.network.setup, owns_network, &display_name);
+        let summary = traffic::format_summary(traffic, self.network.setup, owner, &display_name);
         report.traffic = Some(summary);
 
         let table = traffic::format_table(traffic, usize::MAX, &member_name);

@@ -13,7 +13,7 @@ use peer_runtime::process::client::{
 };
 use peer_runtime::process::launch;
 use peer_switch::network::{Network, redirect_process, run_blocking};
-use peer_switch::protocol::SWITCH_ARGUMENT;
+use peer_switch::protocol::{SWITCH_ARGUMENT, SetupFailure};
 
 use super::session::NetworkSession;
 use crate::seed;
@@ -65,17 +65,17 @@ async fn spawn_switch() -> Result<SpawnedProcess, Error> {
 /// Sends the switch its first request, which makes it set up the network.
 async fn set_up(network: Arc<Network>) -> Result<(), Error> {
     let reply = run_blocking(move || network.ask(&network.setup)).await;
-    let failure: Option<(bool, String)> = reply.map_err(io_error)?;
-    let Some((is_refused, problem)) = failure else {
+    let failure: Option<SetupFailure> = reply.map_err(io_error)?;
+    let Some(failure) = failure else {
         return Ok(());
     };
 
-    let kind = if is_refused {
+    let kind = if failure.is_refused {
         DetailedKind::NotAvailable
     } else {
         DetailedKind::Io
     };
-    Err(creation_error(kind, problem))
+    Err(creation_error(kind, failure.message))
 }
 
 /// Waits for the end of the switch, and calls `on_lost` unless the network's owner has killed it.

@@ -59,7 +59,7 @@ pub(crate) fn run_campaign(harness: &CampaignContext<'_>) -> CampaignOutcome {
     let context = &harness.attempt_context;
     let runner = CampaignRunner::new(harness);
     if context.test.should_panic != ShouldPanic::No {
-        runner.fitness.get_or_init(|| Err("it expects a panic"));
+        runner.eligibility.get_or_init(|| Err("it expects a panic"));
     }
 
     let mut first_round = FirstRoundFacts::default();
@@ -68,13 +68,13 @@ pub(crate) fn run_campaign(harness: &CampaignContext<'_>) -> CampaignOutcome {
         // If a thread cannot start, the campaign has fewer rounds at once.
         let _ = thread::Builder::new().spawn_scoped(threads, || runner.start_workers(threads));
 
-        let _no_nemesis = NoNemesisGuard(&runner.fitness);
+        let _no_nemesis = NoNemesisGuard(&runner.eligibility);
         let trial = Trial {
-            campaign_round: Some(runner.hunt_for(FIRST_ROUND)),
+            campaign_round: Some(runner.new_round(FIRST_ROUND)),
             ..Trial::default()
         };
         let run = run_test(context, trial, RunMode::Announced);
-        let Some(&Ok(first_seed)) = runner.fitness.get() else {
+        let Some(&Ok(first_seed)) = runner.eligibility.get() else {
             return Some(run);
         };
 
@@ -108,7 +108,7 @@ struct CampaignRunner<'a> {
     /// Learns the events of the nodes from each round. `None` if `PEER_GUIDE` is off.
     guide: Option<Arc<Mutex<Guide>>>,
     /// The seed of the first round, or the reason why the test cannot run in rounds.
-    fitness: Arc<CampaignEligibility>,
+    eligibility: Arc<CampaignEligibility>,
     rounds_begun: AtomicU32,
     tally: Mutex<Tally>,
     /// The round that is reported if the campaign has no findings.
@@ -166,7 +166,7 @@ impl<'a> CampaignRunner<'a> {
             harness,
             started_at: Instant::now(),
             guide: is_guided.then(Arc::default),
-            fitness: Arc::default(),
+            eligibility: Arc::default(),
             rounds_begun: AtomicU32::new(FIRST_ROUND),
             tally: Mutex::new(Tally::new(summary)),
             representative: Mutex::default(),
@@ -195,18 +195,18 @@ impl<'a> CampaignRunner<'a> {
         has_skipped || (self.context().should_stop)()
     }
 
-    fn hunt_for(&self, round: u32) -> CampaignRound {
+    fn new_round(&self, round: u32) -> CampaignRound {
         CampaignRound {
             is_first: round == FIRST_ROUND,
             guide: self.guide.clone(),
             log: Mutex::default(),
-            eligibility: Arc::clone(&self.fitness),
+            eligibility: Arc::clone(&self.eligibility),
         }
     }
 
     /// Waits for the nemesis of the first round, and then starts the other threads.
     fn start_workers<'scope>(&'scope self, threads: &'scope thread::Scope<'scope, '_>) {
-        let Ok(first_seed) = *self.fitness.wait() else {
+        let Ok(first_seed) = *self.eligibility.wait() else {
             return;
         };
         self.publish_summary(CampaignState::Running);
@@ -262,7 +262,7 @@ impl<'a> CampaignRunner<'a> {
         let round = self.rounds_begun.fetch_add(1, Ordering::Relaxed) + 1;
         let trial = Trial {
             round_seed: Some(SeedVersion::Combined.round_seed(first_seed, round)),
-            campaign_round: Some(self.hunt_for(round)),
+            campaign_round: Some(self.new_round(round)),
             ..Trial::default()
         };
 
@@ -341,13 +341,13 @@ impl CampaignRunner<'_> {
             Some(FailureCause::InNode(_) | FailureCause::Exit(_))
         );
         let log = match &run.trial.campaign_round {
-            Some(hunt) if !has_crashed => mem::take(&mut *hunt.log.lock()),
+            Some(campaign_round) if !has_crashed => mem::take(&mut *campaign_round.log.lock()),
             _ => Default::default(),
         };
         let injections = run.trial.effective_injections();
-        let sightings = RoundEvents::from_log(log, &injections);
+        let events = RoundEvents::from_log(log, &injections);
         if let Some(guide) = &self.guide {
-            guide.lock().learn(&sightings, &injections);
+            guide.lock().learn(&events, &injections);
         }
 
         let effects = RoundEffects {
@@ -363,7 +363,7 @@ impl CampaignRunner<'_> {
                 .iter()
                 .map(|injection| injection.circumstances())
                 .collect(),
-            events: sightings.counts(),
+            events: events.counts(),
             operations: run.trial.count_operations(),
             has_failed,
         };
@@ -455,7 +455,7 @@ impl CampaignRunner<'_> {
     }
 
     fn first_seed(&self) -> u64 {
-        self.fitness.wait().unwrap_or_default()
+        self.eligibility.wait().unwrap_or_default()
     }
 
     /// Returns the warnings about what no round has tested so far.
@@ -498,7 +498,7 @@ impl CampaignRunner<'_> {
     /// Finishes the first round as an ordinary attempt, because the test cannot run in rounds.
     fn finish_only_run(&self, run: FinishedRun) -> AttemptOutcome {
         let has_nemesis = run.trial.plan.get().is_some();
-        if has_nemesis && let Some(Err(why)) = self.fitness.get() {
+        if has_nemesis && let Some(Err(why)) = self.eligibility.get() {
             self.context().send_note(RunNote::Campaign(format!(
                 "PEER_CAMPAIGN runs this test only once, because {why}"
             )));
@@ -532,6 +532,7 @@ impl CampaignRunner<'_> {
             Some(round) if !has_findings => {
                 return self.report_representative(round, warnings.lines, state);
             }
+            // The campaign has findings, or no round represents it.
             unreported => {
                 self.send_warnings(warnings.lines);
                 if let Some(round) = unreported {

@@ -144,6 +144,7 @@ impl ShrinkSession {
     /// Allows the warnings about faults in the runs of this session, unless such warnings are the
     /// failure that is being shrunk.
     fn run_mode(&self) -> RunMode {
+        // A failure through warnings is identified by its hint, which depends on their kinds.
         let kinds_about_faults: [&[Warning]; 3] = [
             &[Warning::Fault],
             &[Warning::Clock],

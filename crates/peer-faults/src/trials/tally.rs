@@ -8,12 +8,12 @@ use peer_report::campaign::{Campaign, CampaignFinding, FaultCoverage};
 use peer_report::foreign::log_lines::message_pattern;
 
 use super::cause::FailureCause;
-use crate::nemesis::UntestedFaults;
+use crate::nemesis::{Circumstances, UntestedFaults};
 
 /// How many causes get a finding, and thus a bundle.
 const MAX_FINDINGS: usize = 20;
 /// How many combinations of a fault, its roles and its event are counted.
-const MAX_MEETINGS: usize = 1_000;
+const MAX_COVERAGE_ROWS: usize = 1_000;
 const MAX_EVENTS: usize = 1_000;
 const MAX_WARNINGS: usize = 50;
 
@@ -26,8 +26,7 @@ pub(super) struct Tally {
 
 /// What one round has done.
 pub(super) struct PlayedRound {
-    /// The name, the roles and the event of each fault.
-    pub(super) faults: Vec<[String; 3]>,
+    pub(super) faults: Vec<Circumstances>,
     /// How often each rare message and each sync has occurred.
     pub(super) events: BTreeMap<String, usize>,
     pub(super) operations: usize,
@@ -52,7 +51,7 @@ impl Tally {
         self.summary.operations += round.operations;
 
         self.count_events(round.events);
-        self.count_meetings(round.faults, round.has_failed);
+        self.count_coverage(round.faults, round.has_failed);
     }
 
     fn count_events(&mut self, events: BTreeMap<String, usize>) {
@@ -66,47 +65,53 @@ impl Tally {
         }
     }
 
-    /// Counts the faults of one round. A [`FaultCoverage`] counts each of its faults, but each round only
-    /// once.
-    fn count_meetings(&mut self, faults: Vec<[String; 3]>, has_failed: bool) {
-        let mut met_in_round = BTreeSet::new();
-        for [fault, role, event] in faults {
-            let Some(index) = self.find_or_add_meeting(fault, role, event) else {
+    /// Counts the faults of one round. A [`FaultCoverage`] counts each of its faults, but each
+    /// round only once.
+    fn count_coverage(&mut self, faults: Vec<Circumstances>, has_failed: bool) {
+        let mut rows_of_round = BTreeSet::new();
+        for circumstances in faults {
+            let Some(index) = self.find_or_add_row(circumstances) else {
                 continue;
             };
-            let meeting = &mut self.summary.fault_coverage[index];
-            meeting.count += 1;
+            let row = &mut self.summary.fault_coverage[index];
+            row.count += 1;
 
-            let is_first_in_round = met_in_round.insert(index);
+            let is_first_in_round = rows_of_round.insert(index);
             if is_first_in_round {
-                meeting.rounds += 1;
+                row.rounds += 1;
                 if has_failed {
-                    meeting.failed += 1;
+                    row.failed += 1;
                 }
             }
         }
     }
 
-    /// Returns the index of the meeting, or `None` if it is new and the list is full.
-    fn find_or_add_meeting(&mut self, fault: String, role: String, event: String) -> Option<usize> {
-        let meetings = &mut self.summary.fault_coverage;
-        let known = meetings.iter().position(|meeting| {
-            meeting.fault == fault && meeting.role == role && meeting.event == event
-        });
+    /// Returns the index of the row in `fault_coverage`, or `None` if it is new and the list is
+    /// full.
+    fn find_or_add_row(&mut self, circumstances: Circumstances) -> Option<usize> {
+        let Circumstances {
+            fault,
+            roles,
+            event,
+        } = circumstances;
+        let fault_coverage = &mut self.summary.fault_coverage;
+        let known = fault_coverage
+            .iter()
+            .position(|row| row.fault == fault && row.role == roles && row.event == event);
         if known.is_some() {
             return known;
         }
-        if meetings.len() >= MAX_MEETINGS {
+        if fault_coverage.len() >= MAX_COVERAGE_ROWS {
             return None;
         }
 
-        meetings.push(FaultCoverage {
+        fault_coverage.push(FaultCoverage {
             fault,
-            role,
+            role: roles,
             event,
             ..FaultCoverage::default()
         });
-        Some(meetings.len() - 1)
+        Some(fault_coverage.len() - 1)
     }
 
     /// Adds a failure of `round` to the finding with its cause. Returns the index of that finding
@@ -172,7 +177,11 @@ mod tests {
     #[test]
     fn a_fault_counts_each_time_but_its_round_once() {
         let mut tally = Tally::new(Campaign::default());
-        let kill = |role: &str| ["kill", role, ""].map(String::from);
+        let kill = |role: &str| Circumstances {
+            fault: "kill".to_owned(),
+            roles: role.to_owned(),
+            event: String::new(),
+        };
 
         tally.count_round(PlayedRound {
             faults: vec![kill("leader"), kill(""), kill("leader")],
@@ -192,14 +201,14 @@ mod tests {
             failed_rounds: failed,
             faults,
             operations,
-            fault_coverage: meetings,
+            fault_coverage,
             ..
         } = tally.summary;
         assert_eq!([rounds, failed, faults, operations], [2, 1, 4, 7]);
         assert!(
-            meetings
+            fault_coverage
                 .iter()
-                .map(|meeting| [meeting.count, meeting.rounds, meeting.failed])
+                .map(|row| [row.count, row.rounds, row.failed])
                 .eq([[3, 2, 1], [1, 1, 1]])
         );
     }
@@ -215,7 +224,11 @@ mod tests {
                 .map(|digit| char::from(digit - b'0' + b'g'))
                 .collect();
             tally.count_round(PlayedRound {
-                faults: vec![[name.clone(), String::new(), String::new()]],
+                faults: vec![Circumstances {
+                    fault: name.clone(),
+                    roles: String::new(),
+                    event: String::new(),
+                }],
                 events: [(name.clone(), 1)].into(),
                 operations: 0,
                 has_failed: true,
@@ -232,7 +245,7 @@ mod tests {
         let Campaign {
             findings,
             unlisted_failures: unlisted,
-            fault_coverage: meetings,
+            fault_coverage,
             events,
             ..
         } = tally.summary;
@@ -243,8 +256,8 @@ mod tests {
                 .all(|finding| (finding.round, finding.count) == (1, 2))
         );
         assert_eq!(
-            [findings.len(), unlisted, meetings.len()],
-            [MAX_FINDINGS, 2 * (1_200 - MAX_FINDINGS), MAX_MEETINGS]
+            [findings.len(), unlisted, fault_coverage.len()],
+            [MAX_FINDINGS, 2 * (1_200 - MAX_FINDINGS), MAX_COVERAGE_ROWS]
         );
     }
 }

@@ -27,9 +27,9 @@ use super::guide::Guide;
 use super::spec::{DEFAULT_GAPS, DEFAULT_LASTING, DrawError, ScheduleSpec, millis};
 use super::variation::{self, Additions, BRIEF_LASTING, may_overlap};
 use crate::history::ClientTiming;
-use crate::nemesis::bad_fault::InvalidFault;
 use crate::nemesis::dice::Dice;
 use crate::nemesis::fault::{Aim, Fault};
+use crate::nemesis::invalid_fault::InvalidFault;
 use crate::nemesis::schedule::{Action, Event, Schedule, Step, Target};
 
 /// The faults of a varied round may begin for at least this long, even if the test is shorter.

@@ -5,8 +5,8 @@ use std::time::Duration;
 use peer_disk::SyncMoment;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
 
-use crate::nemesis::bad_fault::InvalidFault;
 use crate::nemesis::fault::{Aim, Fault};
+use crate::nemesis::invalid_fault::InvalidFault;
 use crate::nemesis::nodes::cluster::Cluster;
 use crate::nemesis::schedule::Event;
 use crate::seed::SeedVersion;

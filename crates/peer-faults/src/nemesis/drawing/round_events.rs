@@ -60,8 +60,8 @@ struct LogLine {
 impl RoundLog {
     /// Records a line or a sync of the node with this rank. `at` counts from the start of the
     /// attempt.
-    pub(crate) fn add(&mut self, sign: NodeEvent<'_>, rank: usize, at: Duration) {
-        match sign {
+    pub(crate) fn add(&mut self, event: NodeEvent<'_>, rank: usize, at: Duration) {
+        match event {
             NodeEvent::Line(line) => {
                 if self.lines.len() < MAX_LINES {
                     let text = truncate::prefix(line, MAX_LINE_BYTES).to_owned();

@@ -16,9 +16,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::nemesis::bad_fault::InvalidFault;
 use crate::nemesis::dice::Dice;
 use crate::nemesis::fault::{Aim, Fault};
+use crate::nemesis::invalid_fault::InvalidFault;
 use crate::nemesis::schedule::{Action, MAX_DURATION, RoleHolder, Schedule, Step, Target, Trigger};
 
 /// The maximum number of steps in one lane, or for one trigger.
@@ -132,10 +132,9 @@ impl ScheduleSpec {
 
     /// Whether the test has asked for lanes that overlap. A list of only triggers is no such lane.
     fn has_several_lanes(&self) -> bool {
-        let real_lanes = self
-            .lanes
-            .iter()
-            .filter(|lane| lane.is_empty() || lane.iter().any(Fault::is_timed));
+        let has_only_triggers =
+            |lane: &[Fault]| !lane.is_empty() && !lane.iter().any(Fault::is_timed);
+        let real_lanes = self.lanes.iter().filter(|lane| !has_only_triggers(lane));
         real_lanes.count() > 1
     }
 

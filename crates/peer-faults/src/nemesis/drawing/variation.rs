@@ -22,9 +22,9 @@ use std::time::Duration;
 
 use super::guide::{FaultKind, Guide};
 use super::spec::{DEFAULT_LASTING, DrawError, ScheduleSpec, millis};
-use crate::nemesis::bad_fault::InvalidFault;
 use crate::nemesis::dice::Dice;
 use crate::nemesis::fault::{Aim, Fault};
+use crate::nemesis::invalid_fault::InvalidFault;
 use crate::nemesis::schedule::{Action, Event, Schedule, Step, Target};
 
 /// The duration of a fault that ends almost at once, such as a kill with an immediate restart.

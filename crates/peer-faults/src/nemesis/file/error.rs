@@ -2,7 +2,7 @@
 
 use peer_base::text::truncate;
 
-use crate::nemesis::bad_fault::InvalidFault;
+use crate::nemesis::invalid_fault::InvalidFault;
 use crate::nemesis::schedule::{HEADER, VERSIONS};
 use crate::nemesis::words::QuoteError;
 

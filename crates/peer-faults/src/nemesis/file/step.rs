@@ -18,13 +18,18 @@ use super::error::LineError;
 use super::values::{
     parse_duration, take_duration, take_rate, take_seed, take_share, take_unlimited_duration,
 };
-use crate::nemesis::bad_fault::InvalidFault;
+use crate::nemesis::invalid_fault::InvalidFault;
 use crate::nemesis::schedule::{
     Action, DamageKind, Event, RoleHolder, Step, Target, Trigger, is_role_name,
 };
 use crate::nemesis::words::{self, Word};
 
 /// Parses a fault line without its `start`. The step begins at `at`.
+///
+/// ```text
+/// delay   50ms 0,2    for 2s     when Won
+/// name    arguments   duration   clause, which is optional and begins with `when` or `where`
+/// ```
 pub(super) fn parse_step(line: &[Word], at: Duration) -> Result<Step, LineError> {
     let keywords = words::keywords(line);
     let duration_start = keywords
@@ -38,7 +43,7 @@ pub(super) fn parse_step(line: &[Word], at: Duration) -> Result<Step, LineError>
     reject_method_names(duration_part)?;
 
     let name = keywords.first().copied().unwrap_or_default();
-    // What the action leaves of these words is the target.
+    // The action takes its own arguments from the front. The remaining words are the target.
     let mut arguments = keywords.get(1..duration_start).unwrap_or_default();
     let action = take_action(name, &mut arguments, line)?;
     let target_words = arguments;

@@ -1,8 +1,8 @@
-//! The faults that have begun and are not yet healed. The conductor and the running faults
+//! The faults that have begun and are not yet healed. The scheduler and the running faults
 //! coordinate through this state.
 //!
-//! The conductor adds a fault, and releases it when the schedule ends it. The fault itself updates
-//! its [`Stage`], and the player removes it once it is healed.
+//! The scheduler adds a fault, and releases it when the schedule ends it. The fault itself updates
+//! its [`Stage`], and the runner removes it once it is healed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,19 +31,25 @@ pub(crate) struct BoardEntry {
     pub(super) is_idle: bool,
     /// Whether the fault may end once it has lasted for its duration.
     pub(crate) is_released: bool,
-    /// Whether the conductor has already waited for the healing of this fault, without success.
+    /// Whether the scheduler has already waited for the healing of this fault, without success.
     pub(crate) is_overdue: bool,
 }
 
-/// The faults, by the index of their steps.
 #[derive(Debug, Default)]
-pub(crate) struct ActiveFaults(pub(crate) BTreeMap<usize, BoardEntry>);
+pub(crate) struct ActiveFaults {
+    /// The faults, by the index of their steps.
+    pub(super) by_step: BTreeMap<usize, BoardEntry>,
+}
 
 impl ActiveFaults {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.by_step.is_empty()
+    }
+
     /// Returns the faults that have an effect now.
     pub(crate) fn in_effect(&self) -> BTreeSet<usize> {
         let has_effect = |entry: &BoardEntry| entry.stage <= Stage::InEffect && !entry.is_idle;
-        self.0
+        self.by_step
             .iter()
             .filter(|(_, entry)| has_effect(entry))
             .map(|(step, _)| *step)
@@ -56,7 +62,7 @@ impl ActiveFaults {
         &'a self,
         ongoing: &'a BTreeSet<usize>,
     ) -> impl Iterator<Item = &'a BoardEntry> {
-        self.0
+        self.by_step
             .iter()
             .filter(|(step, entry)| !ongoing.contains(step) && entry.trigger_rank.is_none())
             .map(|(_, entry)| entry)
@@ -68,7 +74,7 @@ impl ActiveFaults {
     pub(crate) fn may_begin_next(&self, ongoing: &BTreeSet<usize>, is_custom: bool) -> bool {
         let is_triggered_custom =
             |entry: &BoardEntry| entry.is_custom && entry.trigger_rank.is_some();
-        if is_custom && self.0.values().any(is_triggered_custom) {
+        if is_custom && self.by_step.values().any(is_triggered_custom) {
             return false;
         }
 
@@ -99,20 +105,20 @@ impl Board {
     }
 
     pub(crate) async fn until_empty(&self) {
-        self.until(|faults| faults.0.is_empty()).await;
+        self.until(|faults| faults.is_empty()).await;
     }
 
     /// Waits until the fault of `step` has been injected, or has left the board.
     pub(crate) async fn until_begun(&self, step: usize) {
         let has_begun = |entry: &BoardEntry| entry.stage > Stage::Beginning;
-        self.until(|faults| faults.0.get(&step).is_none_or(has_begun))
+        self.until(|faults| faults.by_step.get(&step).is_none_or(has_begun))
             .await;
     }
 
     /// Waits until the fault of `step` is released, or has left the board.
     pub(super) async fn until_released(&self, step: usize) {
         let is_released = |entry: &BoardEntry| entry.is_released;
-        self.until(|faults| faults.0.get(&step).is_none_or(is_released))
+        self.until(|faults| faults.by_step.get(&step).is_none_or(is_released))
             .await;
     }
 
@@ -120,31 +126,31 @@ impl Board {
     pub(crate) async fn while_empty<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
-            () = self.until(|faults| !faults.0.is_empty()) => None,
+            () = self.until(|faults| !faults.is_empty()) => None,
             result = work => Some(result),
         }
     }
 
-    /// Adds a fault that is about to begin. `source` is the rank of the node whose event has
+    /// Adds a fault that is about to begin. `trigger_rank` is the rank of the node whose event has
     /// triggered it.
-    pub(crate) fn add(&self, step: usize, is_custom: bool, source: Option<usize>) {
+    pub(crate) fn add(&self, step: usize, is_custom: bool, trigger_rank: Option<usize>) {
         let entry = BoardEntry {
             stage: Stage::Beginning,
             is_custom,
-            trigger_rank: source,
+            trigger_rank,
             is_idle: false,
             // A triggered fault ends by itself.
-            is_released: source.is_some(),
+            is_released: trigger_rank.is_some(),
             is_overdue: false,
         };
         self.0.send_modify(|faults| {
-            faults.0.insert(step, entry);
+            faults.by_step.insert(step, entry);
         });
     }
 
     pub(crate) fn remove(&self, step: usize) {
         self.0.send_modify(|faults| {
-            faults.0.remove(&step);
+            faults.by_step.remove(&step);
         });
     }
 
@@ -155,7 +161,7 @@ impl Board {
     /// Changes the entry of `step`, if it is on the board.
     pub(crate) fn change(&self, step: usize, change: impl FnOnce(&mut BoardEntry)) {
         self.0.send_modify(|faults| {
-            if let Some(entry) = faults.0.get_mut(&step) {
+            if let Some(entry) = faults.by_step.get_mut(&step) {
                 change(entry);
             }
         });
@@ -163,7 +169,7 @@ impl Board {
 
     pub(crate) fn change_all(&self, mut change: impl FnMut(usize, &mut BoardEntry)) {
         self.0.send_modify(|faults| {
-            for (step, entry) in &mut faults.0 {
+            for (step, entry) in &mut faults.by_step {
                 change(*step, entry);
             }
         });

@@ -9,8 +9,8 @@ use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::Scope;
 
 use super::{damage, triggers};
-use crate::nemesis::bad_fault::InvalidFault;
 use crate::nemesis::custom::CustomFaults;
+use crate::nemesis::invalid_fault::InvalidFault;
 use crate::nemesis::schedule::{Action, Event, Step, Target};
 use crate::network::{Net, NetFault};
 
@@ -18,7 +18,7 @@ pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Peer>,
     pub(crate) scope: Scope,
     pub(crate) net: Option<Net>,
-    pub(in crate::nemesis) customs: CustomFaults,
+    pub(in crate::nemesis) custom_faults: CustomFaults,
 }
 
 impl Cluster {
@@ -51,7 +51,7 @@ impl Cluster {
                 self.check_devices(&step.target, "clock", |node| node.handle.has_clock())
             }
             Action::Custom(name) => {
-                self.customs.named(name)?;
+                self.custom_faults.named(name)?;
                 Ok(())
             }
             Action::Damage { pattern, .. } => {

@@ -7,8 +7,8 @@ use std::{fmt, io};
 
 use glob::{MatchOptions, Pattern};
 
-use crate::nemesis::bad_fault::InvalidFault;
 use crate::nemesis::dice::Dice;
+use crate::nemesis::invalid_fault::InvalidFault;
 use crate::nemesis::schedule::DamageKind;
 
 const MATCH_OPTIONS: MatchOptions = MatchOptions {
@@ -82,7 +82,7 @@ pub(crate) fn matches(pattern: &Pattern, path: &Path) -> bool {
 pub(super) fn inflict(
     directory: &Path,
     pattern: &Pattern,
-    harm: DamageKind,
+    kind: DamageKind,
     seed: u64,
 ) -> io::Result<Result<Damage, NoFileFound>> {
     let Candidates { mut files, skipped } = find_candidates(directory, pattern)?;
@@ -94,7 +94,7 @@ pub(super) fn inflict(
     let (path, metadata) = dice.take(&mut files);
     let length = metadata.len();
     let byte = dice.scaled_below(length);
-    let change = match harm {
+    let change = match kind {
         DamageKind::FlipBit => FileChange::Flipped {
             byte,
             bit: dice.below(8),

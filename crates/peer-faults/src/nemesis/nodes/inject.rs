@@ -119,7 +119,9 @@ impl<'a> Injector<'a> {
     }
 
     fn record_overlaps(&self) {
-        let on_board: Vec<usize> = self.board.read(|faults| faults.0.keys().copied().collect());
+        let on_board: Vec<usize> = self
+            .board
+            .read(|faults| faults.by_step.keys().copied().collect());
         if on_board.len() > 1 {
             self.overlapped.borrow_mut().extend(on_board);
         }
@@ -186,7 +188,7 @@ impl<'a> Injector<'a> {
         let band = self.begin_band_of_step(step, &targets, remark);
         let result = match &step.action {
             Action::Custom(name) => {
-                let custom = self.cluster.customs.named(name);
+                let custom = self.cluster.custom_faults.named(name);
                 let custom = custom
                     .map_err(|why| nemesis_error(DetailedKind::BadOption, why.to_string()))?;
                 self.run_custom(index, custom, &targets, took_effect).await

@@ -15,7 +15,7 @@ use peer_runtime::scope::eventually;
 use tokio::sync::Mutex;
 
 use super::board::Board;
-use crate::nemesis::bad_fault::InvalidFault;
+use crate::nemesis::invalid_fault::InvalidFault;
 use crate::nemesis::schedule::{RoleHolder, is_role_name};
 
 /// How long a fault waits for a single lookup of a role that it only records.
@@ -26,6 +26,13 @@ const ASSUMED_ROLE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Makes one attempt to find the node with a role.
 pub(crate) type RoleFinder<'a> =
     Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<Peer, String>> + 'a>> + 'a>;
+
+/// A role, with the node that was found to hold it. Unlike in a [`RoleHolder`], that node may be a
+/// peer that has no rank in the nemesis.
+pub(crate) struct FoundHolder {
+    pub(crate) role: String,
+    pub(crate) node: Peer,
+}
 
 #[derive(Default)]
 pub(crate) struct Roles<'a> {
@@ -70,7 +77,7 @@ impl<'a> Roles<'a> {
         }
     }
 
-    /// Makes one attempt to find the holder of `role`, and records it in `asked`.
+    /// Makes one attempt to find the holder of `role`, and records it in `was_found`.
     async fn find(&self, role: &str) -> Result<Peer, String> {
         let _locked = self.finder_lock.lock().await;
         let key = role.to_ascii_lowercase();
@@ -123,16 +130,16 @@ impl<'a> Roles<'a> {
         }
     }
 
-    /// Returns the roles that have a node now, other than the role `known`. Asks once for each, but
-    /// waits a little for those in `assumed`.
-    pub(crate) async fn find_other_holders(
+    /// Returns the roles that have a node now, other than the role `except`. Asks once for each,
+    /// but waits a little for those in `assumed`.
+    pub(crate) async fn look_up_holders(
         &self,
-        known: &str,
+        except: Option<&str>,
         assumed: &[RoleHolder],
-    ) -> Vec<(String, Peer)> {
+    ) -> Vec<FoundHolder> {
         let mut holders = Vec::new();
         for role in self.names() {
-            if role.eq_ignore_ascii_case(known) {
+            if except.is_some_and(|except| role.eq_ignore_ascii_case(except)) {
                 continue;
             }
 
@@ -144,7 +151,10 @@ impl<'a> Roles<'a> {
                 found.and_then(Result::ok)
             };
             if let Some(node) = node {
-                holders.push((role.to_owned(), node));
+                holders.push(FoundHolder {
+                    role: role.to_owned(),
+                    node,
+                });
             }
         }
         holders

@@ -28,7 +28,7 @@ use tokio::sync::mpsc;
 use super::board::ActiveFaults;
 use super::damage;
 use crate::disk;
-use crate::nemesis::bad_fault::InvalidFault;
+use crate::nemesis::invalid_fault::InvalidFault;
 use crate::nemesis::schedule::{Action, Event, Step};
 
 /// What a node has just done.
@@ -38,11 +38,11 @@ pub(crate) enum NodeEvent<'a> {
     Sync(SyncMoment, &'a Path),
 }
 
-/// The node and the time of a sign.
+/// The node and the time of an event.
 pub(crate) struct EventSource {
     pub(crate) rank: usize,
     pub(crate) at: Instant,
-    /// Set if the sign is a sync that an armed step wants to hold. It waits until this is dropped.
+    /// Set if the event is a sync that an armed step wants to hold. It waits until this is dropped.
     pub(crate) hold: Option<Arc<SyncHold>>,
 }
 
@@ -128,17 +128,17 @@ impl<'a> ArmedSteps<'a> {
         *self.wanted.lock() = filters;
     }
 
-    /// Removes and returns the oldest step that a sign of the node with the rank `source` fires.
+    /// Removes and returns the oldest step that an event of the node with the rank `source` fires.
     pub(crate) fn fire(
         &mut self,
-        sign: NodeEvent<'_>,
+        event: NodeEvent<'_>,
         source: usize,
         board: &ActiveFaults,
         can_hit: impl Fn(&Step) -> bool,
     ) -> Option<usize> {
         let position = self.waiting.iter().position(|waiting| {
             let step = &self.steps[waiting.index];
-            self.waits_for(waiting, sign) && can_hit(step) && !self.is_blocked(step, source, board)
+            self.waits_for(waiting, event) && can_hit(step) && !self.is_blocked(step, source, board)
         })?;
 
         let fired = self.waiting.remove(position);
@@ -146,8 +146,8 @@ impl<'a> ArmedSteps<'a> {
         Some(fired.index)
     }
 
-    fn waits_for(&self, waiting: &WaitingStep, sign: NodeEvent<'_>) -> bool {
-        match sign {
+    fn waits_for(&self, waiting: &WaitingStep, event: NodeEvent<'_>) -> bool {
+        match event {
             NodeEvent::Line(line) => match self.steps[waiting.index].event() {
                 Some(Event::Line(text)) => line.contains(text),
                 _ => false,
@@ -163,7 +163,7 @@ impl<'a> ArmedSteps<'a> {
     /// of the same node has triggered. A custom fault also waits for any other custom fault.
     fn is_blocked(&self, step: &Step, source: usize, board: &ActiveFaults) -> bool {
         let is_custom = matches!(step.action, Action::Custom(_));
-        board.0.iter().any(|(other, entry)| {
+        board.by_step.iter().any(|(other, entry)| {
             let has_same_cause =
                 entry.trigger_rank == Some(source) && self.steps[*other].event() == step.event();
             has_same_cause || (is_custom && entry.is_custom)
@@ -187,11 +187,11 @@ struct ObservedSync {
     source: EventSource,
 }
 
-/// Calls `on_sign` with each line of the nodes, and with each sync if `wanted` is set.
+/// Calls `on_event` with each line of the nodes, and with each sync if `wanted` is set.
 pub(crate) async fn listen(
     nodes: &[Peer],
     wanted: Option<WantedSyncs>,
-    on_sign: impl Fn(NodeEvent<'_>, EventSource),
+    on_event: impl Fn(NodeEvent<'_>, EventSource),
 ) -> Infallible {
     let (sender, mut syncs) = mpsc::unbounded_channel();
     let mut line_listeners = Vec::new();
@@ -201,7 +201,7 @@ pub(crate) async fn listen(
         {
             follow_syncs(&device, rank, Arc::clone(wanted), sender.clone());
         }
-        line_listeners.push(Box::pin(follow_lines(node, rank, &on_sign)));
+        line_listeners.push(Box::pin(follow_lines(node, rank, &on_event)));
     }
 
     loop {
@@ -210,7 +210,7 @@ pub(crate) async fn listen(
             Some(never) = io_thread::next_completed(&mut line_listeners) => return never,
             Some(sync) = syncs.recv() => sync,
         };
-        on_sign(NodeEvent::Sync(sync.moment, &sync.path), sync.source);
+        on_event(NodeEvent::Sync(sync.moment, &sync.path), sync.source);
     }
 }
 
@@ -243,7 +243,7 @@ fn follow_syncs(
 async fn follow_lines(
     node: &Peer,
     rank: usize,
-    on_sign: &impl Fn(NodeEvent<'_>, EventSource),
+    on_event: &impl Fn(NodeEvent<'_>, EventSource),
 ) -> Infallible {
     let lines = node.handle.follow_lines(|line, at| {
         let source = EventSource {
@@ -255,9 +255,9 @@ async fn follow_lines(
         // A trigger matches the text without colours. Only a line that has any is copied for that.
         let has_escape_sequence = line.text().contains('\x1b');
         if has_escape_sequence {
-            on_sign(NodeEvent::Line(&line.plain_text()), source);
+            on_event(NodeEvent::Line(&line.plain_text()), source);
         } else {
-            on_sign(NodeEvent::Line(line.text()), source);
+            on_event(NodeEvent::Line(line.text()), source);
         }
     });
     lines.await
@@ -299,9 +299,9 @@ mod tests {
             synced("wal/1/2"),
             syncing,
         ];
-        let signs = others.into_iter().chain([won, synced("wal/1"), won, won]);
-        let fired: Vec<_> = signs
-            .map(|sign| armed.fire(sign, 0, &ActiveFaults::default(), |_| true))
+        let events = others.into_iter().chain([won, synced("wal/1"), won, won]);
+        let fired: Vec<_> = events
+            .map(|event| armed.fire(event, 0, &ActiveFaults::default(), |_| true))
             .collect();
         assert_eq!(
             fired,

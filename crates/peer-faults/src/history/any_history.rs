@@ -42,7 +42,7 @@ pub(crate) trait AnyHistory: Send + Sync {
     fn revisit_old_keys(&self);
 
     /// Changes the patience and the pace of the clients.
-    fn set_client_timing(&self, manner: ClientTiming);
+    fn set_client_timing(&self, timing: ClientTiming);
 
     /// Counts the operations that have failed, after the first `skipped` ones.
     fn count_errors(&self, skipped: usize) -> usize;
@@ -156,8 +156,8 @@ impl<C: Checker> AnyHistory for Mutex<OperationLog<C>> {
             .map(peer_history::describe_in_full::<C>)
     }
 
-    fn set_client_timing(&self, manner: ClientTiming) {
-        self.lock().client_timing = manner;
+    fn set_client_timing(&self, timing: ClientTiming) {
+        self.lock().client_timing = timing;
     }
 
     fn count_errors(&self, skipped: usize) -> usize {
