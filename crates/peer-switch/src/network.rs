@@ -105,7 +105,7 @@ impl Network {
         Some(member)
     }
 
-    /// Frees member numbers that [`reserve`](Self::reserve) has returned.
+    /// Frees member numbers that [`Self::reserve_member`] has returned.
     pub fn release_members(&self, members: &MemberSet) {
         self.addresses
             .lock()

@@ -184,7 +184,7 @@ impl Device {
         receiver.await.ok()
     }
 
-    /// Like [`held`](Self::held), but also completes that sync.
+    /// Like [`Self::wait_for_held_sync`], but also completes that sync.
     pub async fn complete_held_sync(&self) -> Option<PathBuf> {
         let (sender, receiver) = oneshot::channel();
         self.send_job(|disk| disk.step_requests.push_back(sender));

@@ -204,7 +204,7 @@ impl Shrinker {
     }
 
     /// Returns the run that is due. If there is none, there may be one again when a running job has
-    /// ended. The caller must pass the job to [`begin`](Self::begin) if it makes the run.
+    /// ended. The caller must pass the job to [`Self::begin_job`] if it makes the run.
     pub(crate) fn next_job(&self, may_probe: bool) -> Option<ShrinkJob> {
         if may_probe && let Some(probe) = self.cheapest_probe() {
             let passes = probe.passes().min(self.max_passes(&probe.candidate));
