@@ -15,15 +15,24 @@ pub(super) struct Escapes {
     missed: Option<String>,
     /// Whether an operation has failed because of that process.
     is_reported: bool,
-    /// The warnings that are harmless so far, each with the change that makes it count.
-    deferred: Vec<(Change, WarningMessage)>,
-    /// The topics of [`raise_once`](Self::raise_once), each with whether it was only a note.
-    raised_topics: HashSet<(&'static str, bool)>,
+    /// The warnings that do not matter yet, because the test has not changed the affected clock.
+    deferred: Vec<DeferredWarning>,
+    /// The topics on which [`raise_once`](Self::raise_once) has raised a warning.
+    warned_topics: HashSet<&'static str>,
+    /// The topics on which it has raised a note.
+    noted_topics: HashSet<&'static str>,
     /// The widest change that the test has asked for.
     pub(super) change: Option<Change>,
     pub(super) raised: ClockEscapeList,
 }
 
+struct DeferredWarning {
+    message: WarningMessage,
+    /// The warning is raised when the test makes this change, or a wider one.
+    needed_change: Change,
+}
+
+/// Which of a node's clocks a fault changes. A later variant includes the earlier one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Change {
     WallClock,
@@ -38,7 +47,8 @@ impl Escapes {
             missed: None,
             is_reported: false,
             deferred: Vec::new(),
-            raised_topics: HashSet::new(),
+            warned_topics: HashSet::new(),
+            noted_topics: HashSet::new(),
             change: None,
             raised: ClockEscapeList::default(),
         }
@@ -52,10 +62,13 @@ impl Escapes {
                 let what = format!("{process} did not get the node's clock: {why}");
                 self.missed = Some(what.clone());
                 let message = WarningMessage::ClockMissed { node, what };
-                self.deferred.push((Change::WallClock, message));
+                self.deferred.push(DeferredWarning {
+                    message,
+                    needed_change: Change::WallClock,
+                });
             }
             EscapeEvent::Unfollowed { program, escape } => {
-                let change = if escape.is_wall {
+                let needed_change = if escape.is_wall {
                     Change::WallClock
                 } else {
                     Change::AllClocks
@@ -66,48 +79,64 @@ impl Escapes {
                     call: escape.what,
                     remedy: escape.remedy,
                 };
-                self.deferred.push((change, message));
+                self.deferred.push(DeferredWarning {
+                    message,
+                    needed_change,
+                });
             }
         }
         self.raise_deferred();
     }
 
-    pub(super) fn changed(&mut self, change: Change) {
+    pub(super) fn record_change(&mut self, change: Change) {
         self.change = self.change.max(Some(change));
         self.raise_deferred();
     }
 
-    /// Fails if a process has missed the clock. Its forks may outlive it, so its end changes
-    /// nothing.
+    /// Fails if a process has missed the clock. That also applies after the process has ended,
+    /// because its forks may outlive it.
     pub(super) fn check(&mut self) -> Result<(), String> {
         self.is_reported = self.missed.is_some();
         self.missed.clone().map_or(Ok(()), Err)
     }
 
-    pub(super) fn restarted(&mut self) {
+    /// Forgets a missed process once an operation has reported it, so that the restarted node gets a
+    /// new chance.
+    pub(super) fn record_restart(&mut self) {
         if self.is_reported {
             self.missed = None;
             self.is_reported = false;
         }
     }
 
-    /// Raises `message`, unless the clock has had one like it on this topic. A warning may follow a
-    /// note.
+    /// Raises at most one note and one warning for each topic. A warning may follow a note, but a
+    /// note does not follow a warning.
     pub(super) fn raise_once(&mut self, topic: &'static str, message: WarningMessage) {
-        let has_warned = self.raised_topics.contains(&(topic, false));
-        let is_new = self.raised_topics.insert((topic, message.is_note()));
-        if is_new && !has_warned {
+        if self.warned_topics.contains(topic) {
+            return;
+        }
+
+        let topics = if message.is_note() {
+            &mut self.noted_topics
+        } else {
+            &mut self.warned_topics
+        };
+        let is_first = topics.insert(topic);
+        if is_first {
             self.raise(message);
         }
     }
 
-    /// Raises the warnings that the changes so far have made count.
+    /// Raises the deferred warnings about clocks that the test has changed by now.
     fn raise_deferred(&mut self) {
-        for (needed_change, message) in std::mem::take(&mut self.deferred) {
-            if Some(needed_change) <= self.change {
-                self.raise(message);
+        for warning in std::mem::take(&mut self.deferred) {
+            let matters = self
+                .change
+                .is_some_and(|change| change >= warning.needed_change);
+            if matters {
+                self.raise(warning.message);
             } else {
-                self.deferred.push((needed_change, message));
+                self.deferred.push(warning);
             }
         }
     }

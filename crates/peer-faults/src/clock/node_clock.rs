@@ -78,7 +78,7 @@ impl NodeClock {
     /// Prepares the clock for a new process. Returns the service that must receive the system calls
     /// of that process, and a future that completes when its first program has got the clock.
     pub(crate) fn before_spawn(&self) -> (Arc<dyn Service>, FirstExec) {
-        self.escapes.lock().restarted();
+        self.escapes.lock().record_restart();
         self.clock.before_spawn()
     }
 
@@ -100,7 +100,7 @@ impl NodeClock {
             .map_err(|why| clock_error(operation, why))?;
 
         let unread = PendingWarning::unless(WarningMessage::ClockNotRead(text), witness);
-        self.escapes.lock().changed(Change::WallClock);
+        self.escapes.lock().record_change(Change::WallClock);
         self.notify_owner(PeerEvent::FaultBand(&band));
         self.note_change(&fault.to_string());
         self.notify_owner(PeerEvent::PendingWarning(unread.clone()));
@@ -147,7 +147,7 @@ impl NodeClock {
         let result = self.check_no_process_missed(operation);
         if result.is_err() {
             // Recording the change raises a warning too, in case the test ignores the error.
-            self.escapes.lock().changed(Change::WallClock);
+            self.escapes.lock().record_change(Change::WallClock);
         }
         result
     }

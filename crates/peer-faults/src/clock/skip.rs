@@ -124,7 +124,7 @@ impl<'a> Skip<'a> {
         let band = begin_band(&text, nodes);
         for node in nodes {
             node.notify_owner(PeerEvent::FaultBand(&band));
-            node.escapes.lock().changed(Change::AllClocks);
+            node.escapes.lock().record_change(Change::AllClocks);
         }
 
         let mut networks: Vec<_> = nodes.iter().filter_map(|node| node.network()).collect();

@@ -236,6 +236,7 @@ impl Schedule {
     }
 
     /// Returns the first version of the format that can express this schedule.
+    /// `docs/src/formats.md` lists what each version has added.
     fn format_version(&self) -> usize {
         if self.repeat.is_some() || self.clients != ClientTiming::default() {
             return 6;

@@ -173,6 +173,7 @@ impl Scheduler<'_, '_> {
 
     /// Adds a fault to the board, and asks the runner to inject it.
     fn request_injection(&self, index: usize, start: Start) {
+        // An episode is a run of faults that overlap, so a fault that overlaps none opens one.
         let opens_episode = match &start {
             Start::Now { overlaps, .. } => {
                 overlaps.planned.is_empty() && overlaps.actual.is_empty()

@@ -112,6 +112,7 @@ impl Labels {
                 .split_once('@')
                 .is_some_and(|(other_name, _)| other_name == name)
         });
+        // The text between two backquotes can also be prose that happens to contain an `@`.
         let is_sentence = host.contains(char::is_whitespace);
         if is_on_two_hosts || is_sentence {
             return None;

@@ -87,6 +87,7 @@ impl<'a> Sessions<'a> {
     }
 
     /// Returns what `process` is doing, if it is a database session that a report should mention.
+    /// An activity is notable if it is `least_notable`, or is declared before it.
     fn notable_work(
         self,
         process: &Process,

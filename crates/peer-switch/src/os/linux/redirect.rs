@@ -59,6 +59,7 @@ struct Router {
 static ROUTER: OnceLock<Router> = OnceLock::new();
 
 /// Redirects the socket calls that any thread of this process makes through the C library.
+/// Only the portable back end returns an error.
 pub(crate) fn redirect_process(
     has_had_network: fn() -> bool,
     mark_of: MarkOf,
