@@ -208,7 +208,6 @@ fn random_reply(
 
 /// Adds a transaction of a new client. It runs during `slots`, which are two seconds apart and last
 /// one second each.
-/// Adds a transaction that runs from the start of its first time slot to the end of its last.
 fn record(
     history: &mut Vec<Transaction>,
     steps: Vec<Step>,

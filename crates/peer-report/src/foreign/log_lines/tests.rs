@@ -208,7 +208,7 @@ const OTHERS: &[&str] = &[
     "kv.store - INFO - failed to find a cache",
     "10:00:00,123:INFO:failed to find a cache",
     r#"level=DEBUG-4 msg="failed to find a cache""#,
-    "LogLevel::ERROR: 0",
+    "Level::ERROR: 0",
     "<!-- a < b and [error] is a tag",
     "no ERROR so far",
     "No ERROR so far",
