@@ -68,7 +68,7 @@ async fn wait_for_clock(first_exec: FirstExec, option: &str) -> Result<(), Error
     })
 }
 
-/// `option` is the start option that the error names.
+/// Returns the error for a failed setup. `option` is the start option that the error names.
 fn setup_error(option: &str, error: io::Error) -> Error {
     let what = format!("cannot set up its `{option}`: {error}");
     Error::new(DetailedKind::Io, FailedOperation::Start, what)

@@ -309,13 +309,13 @@ pub const ABANDONED_AFTER: &str = "1s and was abandoned";
 pub fn says_where_they_were(ran: &Ran, suite: &str) {
     let text = ran.text();
     for test in ["awaits", "blocks"] {
-        let line = location_in(
+        let file_and_line = location_in(
             "hanging/hanging.rs",
             &["mod with_a_limit", &format!("async fn {test}(")],
         );
         let name = format!("hanging::with_a_limit::{test}");
         // The name of the function begins in column 14.
-        let location = format!("{line}14");
+        let location = format!("{file_and_line}14");
         assert_has_line(&text, &[&name, &location, "3s"]);
     }
     assert_has_line(&text, &[&format!("{suite}::hanging::never_answers")]);

@@ -288,7 +288,7 @@ enum PagePattern {
 }
 
 impl PagePattern {
-    /// `CoinForEach` is twice as likely as each other pattern.
+    /// Draws a random pattern. `CoinForEach` is twice as likely as each other pattern.
     fn draw(rng: &mut StableRng) -> Self {
         match rng.below(8) {
             0 => Self::None,

@@ -25,8 +25,8 @@ pub(crate) struct Tripwire {
 }
 
 impl Tripwire {
-    /// `offset` is the start of a page. Returns `None` if the file ends before it, if there are too
-    /// many tripwires, or if a container forbids the system calls.
+    /// Places a tripwire in `file`. `offset` is the start of a page. Returns `None` if the file
+    /// ends before it, if there are too many tripwires, or if a container forbids the system calls.
     pub(crate) fn new(file: &File, offset: u64) -> Option<Self> {
         if TRIPWIRE_COUNT.load(Ordering::Relaxed) >= MAX_TRIPWIRES {
             return None;

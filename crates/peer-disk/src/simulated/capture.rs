@@ -287,7 +287,8 @@ fn max_name_count(metadata: &Metadata) -> u64 {
     }
 }
 
-/// `root` is the path of the peer's directory.
+/// Reads a file's kind, mode, owner and extended attributes. `root` is the path of the peer's
+/// directory.
 fn read_attributes(file: &CapturedFile, root: &Path) -> io::Result<FileAttributes> {
     let inode = &file.inode;
     let kind = if inode.kind.is_file() {

@@ -214,8 +214,9 @@ impl Contents {
             return tracked.mirror.read(inode, max_bytes, uncached);
         }
 
-        // The mirror must not evict pages, because that would clear their dirty flags, which reveal
-        // a rewrite of a dropped page. It evicts nothing if it cannot rely on the cache.
+        // A dirty flag in the page cache shows that the node has rewritten a dropped page. Evicting
+        // the file from the cache would clear those flags. Setting `may_bypass_cache` keeps the
+        // mirror from evicting it.
         uncached.may_bypass_cache = true;
         let mut content = tracked.mirror.read(inode, max_bytes, uncached)?;
 
@@ -287,7 +288,7 @@ impl Contents {
         }
     }
 
-    /// Replaces the synced content of a file. After `None`, the file counts as never synced.
+    /// Replaces the synced content of a file. Passing `None` marks the file as never synced.
     pub(super) fn set(&mut self, inode: &Inode, synced: Option<SyncedContent>) -> ContentEdit {
         if let Some(synced) = &synced {
             self.memory_size += synced.content.memory_size();

@@ -126,7 +126,8 @@ impl Faults {
         self.shared.is_power_off.store(false, Ordering::Release);
     }
 
-    /// `synced_outside` is a file that the peer has synced outside its directory.
+    /// Reports a power loss, and the files that it has not tested. `synced_outside` is a file that
+    /// the peer has synced outside its directory.
     pub(super) fn report_power_loss(&mut self, loss: &PowerLoss, synced_outside: Option<PathBuf>) {
         self.report(DiskEvent::PowerOff {
             summary: loss.summary(),

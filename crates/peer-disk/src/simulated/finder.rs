@@ -199,7 +199,8 @@ fn is_on_other_device(path: &Path, id: InodeId) -> bool {
         .is_ok_and(|found| found.ino() == id.number && InodeId::new(&found) != id)
 }
 
-/// `path` is a result of [`Inode::path`], in which the kernel marks a deleted name by a suffix.
+/// Whether `path` is below `root` and has not been deleted. `path` is a result of [`Inode::path`],
+/// in which the kernel marks a deleted name by a suffix.
 fn is_undeleted_path_below(root: &Path, path: &Path) -> bool {
     path.starts_with(root) && !path.as_os_str().as_encoded_bytes().ends_with(b" (deleted)")
 }
@@ -215,7 +216,7 @@ fn open_links(paths: &BTreeSet<PathBuf>, id: InodeId) -> io::Result<Vec<Link>> {
     Ok(links)
 }
 
-/// Returns `None` unless `path` leads to the inode `id`.
+/// Opens the directory entry at `path`. Returns `None` unless it leads to the inode `id`.
 fn open_link(path: &Path, id: InodeId) -> io::Result<Option<Link>> {
     let Some((parent, name)) = path.parent().zip(path.file_name()) else {
         return Ok(None);

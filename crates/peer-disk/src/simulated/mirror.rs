@@ -209,7 +209,8 @@ impl Mirror {
         })
     }
 
-    /// `reading_cost` is the effort of the last reading, in pages.
+    /// Whether the readings have wasted enough effort to justify an eviction. `reading_cost` is the
+    /// effort of the last reading, in pages.
     fn is_eviction_due(&self, reading_cost: u64) -> bool {
         let min_waste = MIN_WASTE_FOR_EVICTION.max(MIN_READINGS_PER_EVICTION * reading_cost);
         let doublings = self.futile_evictions.min(MAX_BACKOFF_DOUBLINGS);

@@ -98,7 +98,8 @@ impl SyncQueue {
     pub(super) fn answer(&mut self, call: &SuspendedCall, answer: Answer) -> bool {
         let was_waiting = call.answer(answer);
         if !was_waiting {
-            // The thread may repeat the call, which then keeps the time of its first attempt.
+            // Keep the thread's entry in `began_by_thread`. The thread may repeat the call, and its
+            // delay must then count from the first attempt.
             return false;
         }
 

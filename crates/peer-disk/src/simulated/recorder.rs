@@ -80,7 +80,7 @@ impl Recorder {
         })
     }
 
-    /// `sync` is `None` at the end of the workload.
+    /// Records the current state as a crash point. `sync` is `None` at the end of the workload.
     fn record_point(&mut self, image: &mut Image, sync: Option<SyncCall>) -> io::Result<()> {
         let log_length_before = self.log.metadata()?.len();
         let capture = capture(image)?;

@@ -53,7 +53,7 @@ fn has_probably_mattered(shortfall: &Shortfall) -> bool {
     }
 }
 
-/// `action` is the skip, such as `run_for 1h`.
+/// Returns the warning for a shortfall. `action` is the skip, such as `run_for 1h`.
 pub(super) fn describe(shortfall: &Shortfall, node: &str, action: &str) -> WarningMessage {
     let text = match shortfall {
         Shortfall::Computation { program, .. } => format!(

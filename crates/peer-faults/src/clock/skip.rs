@@ -144,7 +144,8 @@ impl<'a> Skip<'a> {
         skip
     }
 
-    /// `test` is the scope of the code that has asked for the skip.
+    /// Skips time on the nodes' clocks. `test` is the scope of the code that has asked for the
+    /// skip.
     fn perform(self, test: Option<&Scope>) -> Result<FinishedSkip, Error> {
         // The nemesis leaves clocks behind on purpose.
         let names_left_behind = self.request.mode != SkipMode::Fault;

@@ -106,7 +106,8 @@ impl<'a> Checker<'a> {
         result
     }
 
-    /// Gives the test the warnings of each kind from the first check that has any.
+    /// Copies the warnings of a check to the test, except those of a kind that an earlier check has
+    /// already reported. The crash of a nested peer is always copied.
     fn forward_warnings(&self, check_scope: &Scope, since: Instant) {
         let incidents = check_scope.incidents();
         let mut warnings =

@@ -22,7 +22,8 @@ use std::iter;
 
 use peer_disk::crash::{Loss, Snapshot};
 
-/// Shrinks `losses` until the recovery passes without any one of them.
+/// Removes losses, or makes them milder, as long as the recovery still fails. In the end, the
+/// failure needs each loss that remains.
 ///
 /// `still_fails` checks a candidate. It returns `None` to end the search early. This function then
 /// returns `None` too, and `losses` has the best candidate so far.

@@ -36,10 +36,10 @@ pub(crate) struct Circumstances {
 }
 
 impl Injection {
-    /// Whether the fault has certainly done nothing.
+    /// Whether the fault has ended without any effect, so that it cannot have caused a failure.
     pub(super) fn was_idle(&self) -> bool {
-        // Other kinds of faults can fail a run before they take effect, as a custom fault does when
-        // its function returns an error.
+        // Only network faults and pauses qualify. Any other fault can fail a run before it takes
+        // effect, as a custom fault does when its function returns an error.
         let action = &self.played.action;
         let is_harmless_without_effect = action.is_network_fault() || *action == Action::Pause;
         self.healed.is_some() && !self.took_effect && is_harmless_without_effect

@@ -102,8 +102,9 @@ impl<'a> ProgressMeter<'a> {
         changes.accepted > 0 || !has_tried || self.history.workload_successes().is_none()
     }
 
-    /// Judges a history whose operations have not succeeded in time. A single success is enough to
-    /// avoid a stall, because a workload may be slow by design.
+    /// Decides whether a history that has made too little progress in time has stalled. It has if
+    /// no operation succeeded, or if enough changes of the state failed and none was accepted. A
+    /// low rate alone is no stall, because a workload may be slow by design.
     fn find_stall(&self) -> Option<Stall> {
         let changes = self.changes();
         let kind = if !self.has_successes(1) {

@@ -120,8 +120,8 @@ fn progress_printer(context: &AttemptContext<'_>, mode: RunMode) -> Arc<Progress
 fn judge_run(outcome: &AttemptOutcome, context: &AttemptContext<'_>, mode: RunMode) -> TestVerdict {
     let problem = outcome.attempt.problem.as_ref();
     match TestVerdict::from_attempt(context.test.should_panic, problem) {
-        // A test is skipped if its init hook fails. Only the hook of an announced attempt gets a
-        // result of its own, so in a quiet run the hook's failure is that of the test.
+        // A test is skipped if its init hook fails. A quiet run reports no separate result for the
+        // hook, so the test itself must fail, or the hook's failure would be lost.
         TestVerdict::Skipped(_) if mode != RunMode::Announced => outcome.attempt.verdict(),
         verdict => verdict,
     }

@@ -100,6 +100,7 @@ pub(super) fn find(dependencies: &Dependencies, isolation: Isolation) -> Option<
                 DependencyKind::RealTime => uses_real_time,
             };
             let edges = cyclic_edges.iter().copied().filter(is_included);
+            // A cycle of a class beyond `widest_class` is allowed at this isolation level.
             let graph = cyclic_part(&build_graph(dependencies, edges, class.min(widest_class)));
 
             if let Some(cycle) = find_cheap_cycle(dependencies, &graph) {

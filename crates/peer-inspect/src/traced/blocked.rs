@@ -40,7 +40,8 @@ impl BlockedStack {
         Self(copy_blocked_thread(tid))
     }
 
-    /// Describes where a dependency has made the call, if one has, and where the user's code is.
+    /// Describes the source location of the call in the user's code. If that code made the call
+    /// through a dependency, the location in the dependency comes first.
     /// Returns `None` without debug information.
     pub fn describe_location(&self) -> Option<String> {
         let sample = Sample::from_local_copy(self.0.as_ref()?).ok()?;
@@ -52,8 +53,8 @@ impl BlockedStack {
             .take_while(|frame| !frame.is_user_code())
             .find_map(location_in_dependency);
 
-        // With a guessed frame pointer, the callee of the user's code may be a call that has
-        // already returned. So it is left out.
+        // With a guessed frame pointer, the frames inside the user's innermost frame may belong to
+        // calls that have already returned. So the description of the user's code omits them.
         let first_trusted = if thread.is_guessed {
             frames
                 .iter()

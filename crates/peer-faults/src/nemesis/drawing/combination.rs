@@ -180,8 +180,10 @@ impl Combiner<'_> {
         steps: &mut Vec<Step>,
         features: &Features,
     ) -> Result<(), InvalidFault> {
-        // The functions of a custom fault may need a healthy cluster.
+        // A round with a custom fault gets no extra faults, because the functions of that fault may
+        // need a healthy cluster.
         let has_custom = steps.iter().any(|step| step.action.is_custom());
+        // `with_followers` requires steps that do not overlap.
         if features.followers && !has_custom && !have_timed_overlaps(steps) {
             *steps = self.with_followers(steps)?;
         }

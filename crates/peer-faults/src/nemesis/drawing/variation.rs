@@ -197,7 +197,8 @@ impl Variation<'_> {
         }
     }
 
-    /// Returns some of these faults, each once or twice, and each with a duration for this round.
+    /// Returns a random selection of these faults, each with a duration for this round. One timed
+    /// fault is chosen in advance, and appears twice if the selection includes it again.
     fn vary_lane(&mut self, faults: &[Fault]) -> Vec<Fault> {
         let mut chosen = Vec::new();
 

@@ -163,7 +163,8 @@ impl Candidates {
     }
 }
 
-/// `listed` is the metadata that the file had when it was chosen.
+/// Truncates the file or flips one of its bits. `listed` is the metadata that the file had when it
+/// was chosen. Fails if another process has replaced the file since then.
 fn apply(path: &Path, listed: &Metadata, change: FileChange) -> io::Result<()> {
     let file = open_for_writing(path, listed)?;
     match change {

@@ -327,7 +327,8 @@ impl<'a> Injector<'a> {
         error.context(format!("the nemesis could not inject `{step}`"))
     }
 
-    /// `indexes` has the steps whose effect remains.
+    /// Adds the faults that could not be healed to `error`. `indexes` has the steps whose effect
+    /// remains.
     fn healing_error(&self, indexes: &[usize], error: Error) -> Error {
         let steps = list_faults(indexes.iter().map(|index| &self.steps[*index]));
         error.context(format!("the nemesis could not heal {steps}"))

@@ -19,7 +19,7 @@ pub(super) struct Tracee {
     /// probably happen again.
     pub(super) was_interrupted_by_signal: bool,
     pub(super) sleep_start: SleepStart,
-    /// The number of faults since the last round without a fault.
+    /// The number of faults (crash signals) since the last round without a fault.
     faults_in_a_row: u32,
     /// The value of `faults_in_a_row` at the previous round.
     faults_at_previous_round: u32,
@@ -41,6 +41,8 @@ impl Tracee {
         }
     }
 
+    /// Records whether the thread is exiting, and counts a crash signal as a fault. Other stops do
+    /// not reset that count; `record_round` does.
     pub(super) fn record_stop(&mut self, cause: StopCause) {
         self.has_exited = cause == StopCause::Exit;
 

@@ -199,8 +199,10 @@ async fn allow_any_process_to_exit<'a>(
     allowances
 }
 
-/// Narrows each allowance to the node's current process, so that a process that the function `end`
-/// starts must not exit. Also holds the nodes for the step `index`.
+/// Replaces each node's allowance to exit with one that covers only its current process. The custom
+/// fault's function `end` may start a new process, and an exit of that process is not excused.
+///
+/// A node that is down, or goes down, stays down until the step `index` releases it.
 async fn allow_only_current_process_to_exit(
     index: usize,
     allowances: Vec<NodeExitAllowance<'_>>,
