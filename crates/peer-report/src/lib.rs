@@ -4,8 +4,7 @@
 //! This crate starts no process and reads no file. Use it only through `peer`: its own interface
 //! changes without notice.
 //!
-//! Each module in this file imports only from the modules that are declared above it. The one
-//! exception is that a `report` can contain the shrunk schedule that `campaign` defines.
+//! Each module in this file imports only from the modules that are declared above it.
 #![allow(
     missing_docs,
     missing_debug_implementations,
@@ -23,6 +22,10 @@ pub mod rank_failure;
 pub mod problem;
 
 pub mod verdict;
+
+pub mod phrases;
+
+pub mod shrunk_schedule;
 
 pub mod report;
 

@@ -14,7 +14,6 @@ mod lasting_faults;
 mod nodes;
 mod output_lines;
 pub mod palette;
-pub mod phrases;
 pub mod result;
 pub(crate) mod short_names;
 mod shortened;

@@ -17,7 +17,6 @@ use serde::{Deserialize, Serialize};
 use super::foreign::locations;
 use super::problem::Problem;
 use super::verdict::{ShouldPanic, TestVerdict};
-use crate::campaign::{SHRUNK_FILE, ShrunkSchedule};
 use crate::cause::evidence::Evidence;
 use crate::cause::ranking::{self, Diagnosis};
 use crate::facts::description::PeerDescription;
@@ -27,6 +26,7 @@ use crate::facts::line::Line;
 use crate::facts::place::RunningFunction;
 use crate::facts::replay::{NEMESIS_VARIABLE, Replay};
 use crate::facts::timeline::{BandSpan, TestActivity};
+use crate::shrunk_schedule::{SHRUNK_FILE, ShrunkSchedule};
 
 /// How many lines of output, of all nodes together, a repeated backtrace may span.
 const MAX_BACKTRACE_LINES: usize = 1_000;

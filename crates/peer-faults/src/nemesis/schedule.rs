@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use peer_disk::SyncMoment;
 use peer_report::facts::clock_fault::ClockFault;
-use peer_report::render::phrases::count_with_noun;
+use peer_report::phrases::count_with_noun;
 
 use super::words::quoted;
 use crate::history::ClientTiming;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::setting;
-use peer_report::render::phrases::count_with_noun;
+use peer_report::phrases::count_with_noun;
 use peer_runtime::scope::{self, Scope};
 use peer_runtime::verdicts::incident::JudgedIncident;
 

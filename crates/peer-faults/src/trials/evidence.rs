@@ -4,7 +4,7 @@ use peer_harness::context::rerun;
 use peer_harness::outcome::AttemptOutcome;
 use peer_harness::private::Test;
 use peer_report::facts::replay::{NEMESIS_VARIABLE, Replay};
-use peer_report::render::phrases::count_with_noun;
+use peer_report::phrases::count_with_noun;
 use peer_runtime::scope::{BundleAttachment, Scope};
 
 use crate::histories;

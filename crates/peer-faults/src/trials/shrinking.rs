@@ -8,7 +8,7 @@ use std::time::Duration;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
 use peer_harness::run::nemesis::AttemptContext;
-use peer_report::campaign::ShrunkSchedule;
+use peer_report::shrunk_schedule::ShrunkSchedule;
 use peer_report::verdict::TestVerdict;
 use peer_runtime::verdicts::warning::Warning;
 

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use peer_base::text::secrets;
-use peer_report::campaign::{Campaign, CampaignFinding, SHRUNK_FILE};
+use peer_report::campaign::{Campaign, CampaignFinding};
 use peer_report::page;
+use peer_report::shrunk_schedule::SHRUNK_FILE;
 
 use super::error::BundleWriteError;
 use super::write::Bundle;

@@ -9,11 +9,11 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use peer_report::bundle_texts::{self, RunFacts};
-use peer_report::campaign::{REGRESSION_FILE, SHRUNK_FILE};
 use peer_report::facts::files::CoreFile;
 use peer_report::problem::Problem;
 use peer_report::render::result::RenderedReport;
 use peer_report::report::Report;
+use peer_report::shrunk_schedule::{REGRESSION_FILE, SHRUNK_FILE};
 use peer_report::verdict::TestVerdict;
 use peer_runtime::scope::OutputCollection;
 

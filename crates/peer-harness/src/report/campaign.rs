@@ -13,8 +13,9 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use peer_report::campaign::{Campaign, CampaignFinding, CampaignState, ShrunkSchedule};
+use peer_report::campaign::{Campaign, CampaignFinding, CampaignState};
 use peer_report::report::{CAMPAIGN_ROUNDS, Report};
+use peer_report::shrunk_schedule::ShrunkSchedule;
 
 #[cfg(feature = "harness")]
 use crate::bundle;

@@ -1,7 +1,7 @@
 //! Shows what the running tests are doing.
 
 use peer_base::util::timeouts::{Deadline, NODE_QUERY_TIMEOUT};
-use peer_report::render::phrases::format_seconds;
+use peer_report::phrases::format_seconds;
 
 use super::stderr;
 use crate::event::{RunningAttempt, running};

@@ -18,7 +18,7 @@ use crate::foreign::locations;
 use crate::foreign::log_groups::LineClass;
 use crate::foreign::log_lines::{LogLevel, ParsedLine, parse_structured};
 use crate::json::object::to_json_line;
-use crate::render::phrases::format_seconds;
+use crate::phrases::format_seconds;
 use crate::render::result::RenderedReport;
 use crate::render::short_names::without_host;
 

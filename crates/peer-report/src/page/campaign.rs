@@ -5,10 +5,10 @@ use std::fmt::Write;
 
 use super::html::{FILE_NAME, STYLE, escape_html};
 use crate::campaign::{
-    Campaign, CampaignFinding, CampaignState, FaultCoverage, Occurrences, REGRESSION_FILE,
-    SHRUNK_FILE, format_whole_seconds,
+    Campaign, CampaignFinding, CampaignState, FaultCoverage, Occurrences, format_whole_seconds,
 };
-use crate::render::phrases::count_with_noun;
+use crate::phrases::count_with_noun;
+use crate::shrunk_schedule::{REGRESSION_FILE, SHRUNK_FILE};
 
 /// Renders the page of a campaign, which may still be running.
 pub fn render_campaign_page(campaign: &Campaign) -> String {
@@ -148,7 +148,7 @@ fn render_coverage_row(coverage: &FaultCoverage) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::ShrunkSchedule;
+    use crate::shrunk_schedule::ShrunkSchedule;
 
     #[test]
     fn the_texts_of_a_test_stay_text() {

@@ -17,11 +17,11 @@ use peer_base::diag::location::Location;
 use peer_base::text::truncate;
 
 use super::failure_text::FailureText;
-use super::phrases::format_seconds;
 use super::{facts, findings, shortened};
 use crate::cause::first_cause::FirstCause;
 use crate::cause::ranking::Diagnosis;
 use crate::foreign::backtraces;
+use crate::phrases::format_seconds;
 use crate::report::{Attempt, InvalidHistory, Report, ReportUnit};
 
 /// The maximum number of message lines that a headline includes after the first line.

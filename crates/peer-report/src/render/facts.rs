@@ -7,7 +7,6 @@ use peer_base::diag::hang::ServingChild;
 use peer_base::diag::node_id::NodeId;
 use peer_base::text::sanitize;
 
-use super::phrases::{count_with_noun, format_seconds, is_or_are, join_with_and, more_nodes};
 use super::waits;
 use crate::cause::node_facts::{
     FaultFact, LogFact, LogSource, NodeAddress, NodeFacts, ResourcePressure,
@@ -17,6 +16,7 @@ use crate::facts::limits::{MemoryLimit, Usage};
 use crate::facts::node_status::Port;
 use crate::foreign::log_lines::LogLevel;
 use crate::foreign::titles::SessionActivity;
+use crate::phrases::{count_with_noun, format_seconds, is_or_are, join_with_and, more_nodes};
 
 /// The maximum number of resource pressures that get their own line.
 const MAX_PRESSURES: usize = 3;

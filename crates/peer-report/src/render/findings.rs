@@ -9,10 +9,10 @@ use peer_base::diag::hang::{ChainEnd, MissingParties, UnansweredRequest, WaitPar
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::format_tenths;
 
-use super::phrases::{join_with_and, more_nodes};
 use super::waits;
 use crate::cause::evidence::{Call, LostError, Panic};
 use crate::cause::first_cause::{CauseClass, Finding, FirstCause, MergedFinding};
+use crate::phrases::{join_with_and, more_nodes};
 
 #[cfg(test)]
 mod tests;

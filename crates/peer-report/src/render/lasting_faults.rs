@@ -4,9 +4,9 @@ use std::fmt::Write;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use super::phrases::format_seconds;
 use super::shortened::ReportLength;
 use crate::facts::timeline::BandSpan;
+use crate::phrases::format_seconds;
 use crate::report::Attempt;
 
 const MAX_FAULTS_IN_BRIEF_REPORT: usize = 5;

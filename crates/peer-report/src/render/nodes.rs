@@ -3,11 +3,11 @@
 use std::fmt::Write;
 
 use super::palette::Palette;
-use super::phrases::count_with_noun;
 use super::short_names::{ShortNames, without_host};
 use super::shortened::ReportLength;
 use crate::facts::description::PeerDescription;
 use crate::facts::line::Line;
+use crate::phrases::count_with_noun;
 use crate::report::AttemptPeers;
 
 /// The maximum number of nodes that one list of a brief report names.

@@ -10,10 +10,10 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use super::palette::Palette;
-use super::phrases::format_seconds;
 use super::short_names::ShortNames;
 use crate::facts::line::{Line, LineKind};
 use crate::foreign::log_lines::{LogLevel, ParsedLine};
+use crate::phrases::format_seconds;
 
 /// The character with which a terminal's color codes begin.
 const ESCAPE: char = '\u{1b}';

@@ -19,7 +19,7 @@ use peer_base::diag::hang::{
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::format_tenths;
 
-use super::phrases::join_with_and;
+use crate::phrases::join_with_and;
 
 /// The maximum number of cycle members that are shown.
 const MAX_CYCLE_MEMBERS: usize = 12;

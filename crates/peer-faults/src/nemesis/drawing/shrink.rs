@@ -38,7 +38,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use peer_report::campaign::ShrunkSchedule;
+use peer_report::shrunk_schedule::ShrunkSchedule;
 
 use crate::history::ClientTiming;
 use crate::nemesis::injection::Injection;

@@ -4,8 +4,8 @@
 use std::collections::HashSet;
 use std::fmt::Write;
 
+use peer_report::phrases::format_seconds;
 use peer_report::render::palette::Palette;
-use peer_report::render::phrases::format_seconds;
 use peer_report::render::result::{RenderedReport, describe_round, format_verdict};
 use peer_report::verdict::TestVerdict;
 

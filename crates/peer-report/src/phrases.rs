@@ -19,12 +19,12 @@ pub fn count_with_noun(count: usize, noun: &str) -> String {
 }
 
 /// Returns the verb for a subject that names `count` things.
-pub(super) fn is_or_are(count: usize) -> &'static str {
+pub(crate) fn is_or_are(count: usize) -> &'static str {
     if count == 1 { "is" } else { "are" }
 }
 
 /// Formats a list as `a, b and c`, and a long list as `a, b, c, d, e and 3 more`.
-pub(super) fn join_with_and(items: &[impl ToString]) -> String {
+pub(crate) fn join_with_and(items: &[impl ToString]) -> String {
     let mut texts: Vec<String> = items
         .iter()
         .take(MAX_LISTED_ITEMS)
@@ -42,6 +42,6 @@ pub(super) fn join_with_and(items: &[impl ToString]) -> String {
 }
 
 /// Counts the nodes that a sentence does not name: `2 more nodes`.
-pub(super) fn more_nodes(others: &[NodeId]) -> String {
+pub(crate) fn more_nodes(others: &[NodeId]) -> String {
     count_with_noun(others.len(), "more node")
 }
