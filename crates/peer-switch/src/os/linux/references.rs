@@ -72,24 +72,28 @@ impl ReferenceSearch {
         let mut socket_candidates = Vec::new();
         let mut epoll_candidates = Vec::new();
 
-        for first_fd in (0..table.size).step_by(DESCRIPTORS_PER_POLL) {
-            let mut batch: [_; DESCRIPTORS_PER_POLL] = std::array::from_fn(|index| libc::pollfd {
-                fd: first_fd + index as RawFd,
-                events: libc::POLLOUT | libc::POLLWRBAND,
-                revents: 0,
-            });
+        // One array serves all batches. Without optimization, as in tests, building it takes about
+        // as long as the system call.
+        let mut batch: [_; DESCRIPTORS_PER_POLL] = std::array::from_fn(|fd| libc::pollfd {
+            fd: fd as RawFd,
+            events: libc::POLLOUT | libc::POLLWRBAND,
+            revents: 0,
+        });
+        while batch[0].fd < table.size {
             // SAFETY: the kernel writes only into `batch`, and accepts numbers that are not open.
             let status = unsafe { libc::poll(batch.as_mut_ptr(), batch.len() as libc::nfds_t, 0) };
             if status < 0 {
                 return None;
             }
 
-            for polled in &batch {
+            for polled in &mut batch {
                 match polled.revents {
                     libc::POLLOUT | libc::POLLNVAL => {}
                     0 => epoll_candidates.push(polled.fd),
                     _ => socket_candidates.push(polled.fd),
                 }
+                // Advance to the next batch.
+                polled.fd += DESCRIPTORS_PER_POLL as RawFd;
             }
         }
 
