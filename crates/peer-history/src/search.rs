@@ -159,9 +159,13 @@ impl Frame {
 
     /// Returns the index in `Search::calls` of a candidate.
     fn call_index(&self, candidate: usize) -> usize {
-        match self.optional_index(candidate) {
-            Some(index) => self.optional[index],
-            None => self.position.open[candidate],
+        // This is the innermost step of the search, and tests run it without optimization. There,
+        // a slice is indexed much faster than a `Vec`.
+        let open = self.position.open.as_slice();
+        if candidate < open.len() {
+            open[candidate]
+        } else {
+            self.optional.as_slice()[candidate - open.len()]
         }
     }
 
