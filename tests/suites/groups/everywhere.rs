@@ -165,14 +165,18 @@ async fn exits_in_one_rank(rank: Rank) {
     std::process::exit(0);
 }
 
-#[peer_test(nodes = 3, everywhere, timetrap = "2s")]
+#[peer_test(nodes = 3, everywhere, timetrap = "2s", flavor = "multi_thread")]
 #[ignore = "run by tests/harness/groups.rs and tests/it/everywhere.rs"]
 async fn hangs_in_one_rank(rank: Rank) -> peer::Result {
     match rank.rank() {
         0 => return Ok(()),
-        1 => loop {
-            std::thread::park();
-        },
+        // Without `block_in_place`, the report would sometimes add that this rank blocks its
+        // runtime. That depends on whether the query for its location wakes the thread in time.
+        1 => tokio::task::block_in_place(|| {
+            loop {
+                std::thread::park();
+            }
+        }),
         // Not all ranks have to arrive at this barrier.
         _ => waits_at(rank.barrier("end").parties(2), &rank, 1).await,
     }
