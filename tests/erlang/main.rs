@@ -14,6 +14,7 @@ mod book;
 mod cluster;
 mod distribution;
 mod like_erl;
+mod mydb;
 mod origin;
 mod peers;
 mod prefix;
