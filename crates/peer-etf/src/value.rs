@@ -231,7 +231,8 @@ pub enum Term {
     },
 }
 
-/// The key-value pairs of a map. Comparisons ignore their order.
+/// The key-value pairs of a map. Comparisons ignore their order, and assume that no key is
+/// repeated, as in every map of Erlang.
 ///
 /// Needs the feature `erlang`.
 ///

@@ -33,8 +33,9 @@ pub enum Verdict {
     /// No correct system gives these replies. The counterexample is an excerpt of the history: the
     /// first wrong reply, and the operations that bear on it.
     Invalid(String),
-    /// The search reached its time or memory limit, or a set or a log was not read after its last
-    /// change.
+    /// The check could not reach a result. For example, the search reached its time or memory
+    /// limit, or nothing has read a set or a log after its last change. For a log, it is enough
+    /// that polls have returned every acknowledged record.
     Undecided(String),
     /// No reply is wrong, but too few operations succeeded to prove anything. This is the verdict
     /// if no read succeeded, if no change was acknowledged, or if less than 5% of all operations
