@@ -18,15 +18,19 @@ pub async fn register_schedule(db: &tokio_postgres::Client) {
     }
 }
 
+pub fn refresh_feature_flags() {
+    log!(
+        "error",
+        "could not refresh feature flags, using defaults",
+        error = "missing SDK key"
+    );
+}
+
 pub async fn run() {
     for tick in 0_u64.. {
         log!("info", "heartbeat", beat = tick, errors = 0);
         if tick % 4 == 0 {
-            log!(
-                "error",
-                "could not refresh feature flags, using defaults",
-                error = "missing SDK key"
-            );
+            refresh_feature_flags();
         }
         if tick % 6 == 3 {
             log!(

@@ -31,6 +31,9 @@ async fn main() -> Result<()> {
     let mut db = orders::postgres::connect().await?;
     housekeeping::register_schedule(&db).await;
     tokio::spawn(feeds::follow(feeds::subscribe(&url).await?, url));
+    // A report groups a message by whether it was first logged during the set-up. The first refresh
+    // of the background task races with the line below, so it must not decide that.
+    housekeeping::refresh_feature_flags();
     tokio::spawn(housekeeping::run());
     log!("info", "worker ready");
     loop {
