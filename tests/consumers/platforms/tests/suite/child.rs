@@ -13,6 +13,8 @@ pub fn command(test: &str) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command
         .args(["--ignored", "--exact", test])
+        // With this variable, the child would be a part of nextest's run, not a run of its own.
+        .env_remove("NEXTEST_RUN_ID")
         .env_remove("GITHUB_ACTIONS")
         .env_remove("GITHUB_STEP_SUMMARY");
     command
