@@ -141,7 +141,9 @@ fn an_exception_of_a_passing_test_is_known_however_it_is_worded() {
 #[test]
 fn failing_and_silent_tests_record_nothing() {
     let project = Project::new();
-    for test in ["annotated", "plain", "plain_with_foreign_error"] {
+    // With the portable back end, this failure gets no report.
+    let foreign = peer_base::os::IS_LINUX_BACKEND.then_some("plain_with_foreign_error");
+    for test in ["annotated", "plain"].into_iter().chain(foreign) {
         project.fail(test, &[BUG]);
         project.pass(test, &["INFO served"]);
         assert!(!project.record().exists(), "{test}");
