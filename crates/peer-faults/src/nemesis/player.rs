@@ -64,7 +64,7 @@ impl<'a> Player<'a> {
             roles,
             trial: Arc::clone(&recovery.trial),
             recovery,
-            stop: watch::Sender::new(false),
+            stop: watch::channel(false).0,
         }
     }
 
@@ -100,7 +100,7 @@ impl<'a> Player<'a> {
             &self.stop,
         );
 
-        let has_played = watch::Sender::new(false);
+        let has_played = watch::channel(false).0;
         let playing = async {
             let outcome = self.play_steps(plan, &injector).await;
             has_played.send_replace(true);

@@ -90,7 +90,7 @@ pub(crate) struct Board(watch::Sender<ActiveFaults>);
 
 impl Default for Board {
     fn default() -> Self {
-        Self(watch::Sender::new(ActiveFaults::default()))
+        Self(watch::channel(ActiveFaults::default()).0)
     }
 }
 

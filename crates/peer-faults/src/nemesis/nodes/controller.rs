@@ -62,7 +62,7 @@ impl NodeController {
             recovery,
             holds: Mutex::default(),
             restart_lock: Mutex::default(),
-            is_restart_cut_short: watch::Sender::new(false),
+            is_restart_cut_short: watch::channel(false).0,
         }
     }
 
