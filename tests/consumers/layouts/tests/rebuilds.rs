@@ -31,7 +31,9 @@ const RUNS: &[&str] = &[
 /// In these runs, the test cannot see cargo.
 const RUNS_WITHOUT_RUNNER: &[&str] = &[
     r#"cd shop; cargo test --test own --config "target.'cfg(unix)'.runner='../tools/detach'""#,
-    "tools/detach $(cargo test -p shop --test own --no-run 2>&1 | grep -o 'target/[^)]*')",
+    // Cargo also prints the paths of the packages, and those are inside a target directory, too.
+    "tools/detach $(cargo test -p shop --test own --no-run 2>&1 \
+     | grep Executable | grep -o 'target/[^)]*')",
 ];
 
 const EDIT: &str = "date +%s%N > edition";
