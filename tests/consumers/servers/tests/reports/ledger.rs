@@ -154,9 +154,14 @@ mod reads_its_blob_again {
 
 async fn asks_a_killed_node() -> peer::Result {
     let nodes = start("").await?;
-    nodes[2].kill().await?;
-    nodes[0].wait_for_line("link to peer lost").await?;
+    let link_lost = |node: &Peer| format!("link to peer lost port={}", node.port("rpc"));
+    // A report quotes the last of the similar messages, so that one must be about the killed node.
     nodes[1].stop().await?;
+    nodes[0].wait_for_line(link_lost(&nodes[1])).await?;
+    nodes[2].wait_for_line(link_lost(&nodes[1])).await?;
+    nodes[2].kill().await?;
+    nodes[0].wait_for_line(link_lost(&nodes[2])).await?;
+
     let port = nodes[2].port("rpc");
     Client::of(&nodes[2]).map_err(|error| format!("127.0.0.1:{port}: {error}"))?;
     Ok(())
