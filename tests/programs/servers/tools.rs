@@ -72,8 +72,10 @@ async fn captured_values_share_nothing() -> peer::Result {
     Ok(())
 }
 
-#[peer_test(network)]
+#[peer_test]
 async fn own_servers_share_the_result_of_their_tools() -> peer::Result {
+    network::require().await?;
+    let _net = peer::Net::create().await?;
     let files = directory(&[("a.sql", "UPDATE stamp SET label = label || ' fixture'")]);
     let builder = postgres()
         .migrate_with(migrate)
