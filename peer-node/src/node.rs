@@ -12,7 +12,7 @@ use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
-use peer_base::util::name;
+use peer_base::text::own_name;
 use serde::Serialize;
 
 use crate::api::codec::Encoding;
@@ -172,13 +172,14 @@ pub fn is_node() -> bool {
 
 /// The full name of this process, `name@host`. This works both in a node and in an origin.
 ///
-/// It corresponds to OTP's `node()`.
+/// It corresponds to OTP's `node()`. An origin's name ends with its process id. In a container, a
+/// random number precedes that id, as in a `random_name`.
 ///
 /// ```
 /// assert!(peer::node::name().contains('@'));
 /// ```
 pub fn name() -> String {
-    name::own_full_name()
+    own_name::own_full_name()
 }
 
 /// The IP address at which the test and other nodes reach this process. In the origin, `Peer::ip`

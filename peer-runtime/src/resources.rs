@@ -8,6 +8,7 @@ mod disposable;
 mod ports;
 mod priv_dir;
 mod priv_dir_name;
+pub mod qualified_pid;
 pub mod retention;
 mod segments;
 pub mod slots;

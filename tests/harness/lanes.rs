@@ -74,7 +74,10 @@ fn a_node_has_the_label_of_the_source_also_after_a_restart() {
 fn live_output_has_the_label_and_the_name() {
     for target in BOTH {
         let output = fail(target, &["--nocapture"]).0.text();
-        let start = format!("cluster[1] {target}-lanes-prints_and_polls-2-");
+        let mut start = format!("cluster[1] {target}-lanes-prints_and_polls-");
+        if support::is_in_initial_pid_namespace() {
+            start.push_str("2-");
+        }
         assert!(
             output
                 .lines()

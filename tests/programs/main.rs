@@ -18,6 +18,7 @@ mod leftovers;
 mod memory;
 mod nextest;
 mod pages;
+mod pid_namespaces;
 mod postgres;
 mod redis;
 mod releases;

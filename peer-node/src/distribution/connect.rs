@@ -15,8 +15,8 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
+use peer_base::text::unique_name;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::name;
 use tokio::net::TcpStream;
 
 use super::handshake::{
@@ -304,7 +304,7 @@ pub(super) async fn accept(
     let wants_name = remote.capabilities.has(CapabilityFlags::NAME_ME);
     if wants_name {
         let host = remote.name.as_str();
-        remote.name = Atom::new(format!("{}@{host}", name::random_name("dynamic")));
+        remote.name = Atom::new(format!("{}@{host}", unique_name::random_name("dynamic")));
     }
 
     let (status, attempt) = match remote.incompatibility() {

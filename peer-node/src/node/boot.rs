@@ -9,6 +9,7 @@ use std::sync::{LazyLock, OnceLock};
 use std::time::{Duration, Instant};
 
 use peer_base::os::{self, processes};
+use peer_base::text::own_name;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{
     self, CONDITION_POLL_INTERVAL, Deadline, MAX_MISSED_HEARTBEATS, debugged_node, set_clock_source,
@@ -195,7 +196,7 @@ impl PreparedNode {
 
         let host = self.spec.host.as_ref().unwrap_or(&local_host);
         let full_name = format!("{}@{host}", self.spec.name);
-        name::set_node_name(&full_name);
+        own_name::set_node_name(&full_name);
 
         let node = NodeRuntime {
             spec: self.spec,

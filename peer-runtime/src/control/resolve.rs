@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use peer_base::diag::node_id::NodeId;
-use peer_base::text::secrets;
-use peer_base::util::name::{self, NameReservation};
+use peer_base::text::{own_name, secrets, unique_name};
+use peer_base::util::name::NameReservation;
 use peer_node::diag::error::{DetailedKind, Error, FailedOperation};
 
 use super::peer_dirs;
@@ -124,7 +124,7 @@ fn display_label(id: &NodeId, name: &str, options: &StartOptions) -> Option<Arc<
     if let Some(label) = &id.label {
         return Some(Arc::clone(label));
     }
-    if name::chosen_part(name).is_some() {
+    if unique_name::chosen_part(name).is_some() {
         return None;
     }
     nickname::program_name(options).map(Arc::from)
@@ -191,8 +191,8 @@ async fn validate_and_resolve(
     let name = match (&options.name, &options.host) {
         (Some(name), _) => name.clone(),
         // A peer that has only the option `host` takes the name of its origin.
-        (None, Some(_)) => name::own_short_name(),
-        (None, None) => name::random_name(None),
+        (None, Some(_)) => own_name::own_short_name(),
+        (None, None) => unique_name::random_name(None),
     };
     let mut options = ResolvedOptions::new(given, options.name(&name))?;
 

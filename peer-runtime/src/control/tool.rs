@@ -1,6 +1,7 @@
 //! Runs a tool to its end, and turns its exit status and output into a result.
 
 use peer_base::diag::reason::Reason;
+use peer_base::text::unique_name;
 use peer_base::util::name;
 use peer_node::diag::error::{DetailedKind, Error};
 
@@ -41,7 +42,7 @@ pub(crate) fn prepare_options(mut options: StartOptions) -> Result<StartOptions,
         } else {
             Some(&*prefix)
         };
-        options.name = Some(name::random_name(prefix));
+        options.name = Some(unique_name::random_name(prefix));
     }
     Ok(options.separate_stderr(true))
 }

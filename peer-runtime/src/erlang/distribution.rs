@@ -13,8 +13,8 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
+use peer_base::text::unique_name;
 use peer_base::util::io_thread::{self, PendingFutures};
-use peer_base::util::name;
 use peer_base::util::timeouts::{Deadline, UNLIMITED};
 use peer_node::diag::error::Error;
 use peer_node::distribution::gen_server::{self, GenServerRequest};
@@ -78,7 +78,7 @@ async fn start_origin_node(
         NameType::Short => "localhost",
         NameType::Long => "127.0.0.1",
     };
-    let name = format!("{}@{host}", name::random_name(None));
+    let name = format!("{}@{host}", unique_name::random_name(None));
 
     // Disable the timeout for ticks, which are Erlang's heartbeats. These peers run on this
     // machine, so the kernel reports when one exits. A peer that stops sending ticks is merely

@@ -14,7 +14,7 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::sync::Arc;
 use std::time::Duration;
 
-use peer_base::util::name;
+use peer_base::text::unique_name;
 use rustix::process::{Resource, getrlimit};
 
 use crate::resources;
@@ -327,7 +327,7 @@ fn create_unlinked_file() -> io::Result<File> {
     options.read(true).write(true).create_new(true).mode(0o600);
 
     loop {
-        let path = resources::priv_dir_base().join(name::random_name("peer-output"));
+        let path = resources::priv_dir_base().join(unique_name::random_name("peer-output"));
         match options.open(&path) {
             Ok(file) => {
                 fs::remove_file(&path)?;

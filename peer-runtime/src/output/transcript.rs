@@ -11,9 +11,8 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use peer_base::text::secrets;
+use peer_base::text::{own_name, secrets};
 use peer_base::util::mutex::Mutex;
-use peer_base::util::name;
 use peer_node::node::extension::CONSOLE_PREFIX;
 use peer_report::facts::line::{Line, LineKind};
 
@@ -210,7 +209,7 @@ impl Transcript {
         // Do not prefix a note with this process's own name on standard error. If this process is a
         // node, its origin adds the name.
         let omits_name = matches!(self.destination, TranscriptDestination::Stderr)
-            && node == name::own_full_name();
+            && node == own_name::own_full_name();
         let node = if omits_name { "" } else { node };
 
         let mut state = self.state.lock();

@@ -84,7 +84,7 @@ mod tests {
     #[test]
     fn a_directory_stays_while_it_is_locked_or_its_run_goes_on() {
         let parent =
-            std::env::temp_dir().join(peer_base::util::name::random_name("peer-disposable"));
+            std::env::temp_dir().join(peer_base::text::unique_name::random_name("peer-disposable"));
         secure_dir::create(&parent).unwrap();
         let directories = ["locked", "in_run", "abandoned"].map(|name| parent.join(name));
         for path in &directories {

@@ -138,8 +138,7 @@ impl PrivDir {
                     let is_created_by_peer =
                         matches!(*state, PrivDirState::Planned(_)) && is_secure(&path);
                     if !is_created_by_peer {
-                        // A process with the same pid in another container has created this
-                        // directory, so choose another name.
+                        // Another user or process has taken the path, so choose another name.
                         *state = PrivDirState::Unnamed;
                         continue;
                     }

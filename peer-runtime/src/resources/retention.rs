@@ -15,7 +15,7 @@ use peer_base::util::timeouts::MIN_BUNDLE_RETENTION;
 use peer_base::util::{name, setting, sort};
 use rustix::fs::{XattrFlags, lgetxattr, lremovexattr, lsetxattr};
 
-use crate::os::processes::ProcessTableEntry;
+use crate::os::processes::{self, ProcessTableEntry};
 use crate::os::{directory, secure_dir};
 
 /// The number of most recent runs whose files are kept, including the current run.
@@ -23,7 +23,8 @@ const KEPT_RUNS: usize = 10;
 /// How long a run in another container counts as running, because its processes cannot be seen.
 const INVISIBLE_RUN_LIFETIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
-/// The attribute of a scope's directory: `<host>/<runner>/<process>/<name of the directory>`.
+/// The attribute of a scope's directory: `<host>/<runner>/<process>/<name of the directory>`. The
+/// first field is the [`process_table_name`].
 const RUN_XATTR: &str = "user.peer.run";
 /// The attribute of the parent of those directories. It names the last run that has pruned them.
 const PRUNED_XATTR: &str = "user.peer.pruned";
@@ -45,6 +46,21 @@ pub fn expired_runs<T>(
 
 fn is_older(time: SystemTime, age: Duration) -> bool {
     time.elapsed().is_ok_and(|elapsed| elapsed > age)
+}
+
+/// Whether a run in another container counts as ended, given when its file has last changed.
+pub(crate) fn has_invisible_run_ended(changed: SystemTime) -> bool {
+    is_older(changed, INVISIBLE_RUN_LIFETIME)
+}
+
+/// Returns a name that is equal for the processes that see the same pids. It includes the pid
+/// namespace, because a container may have the host name of its machine.
+fn process_table_name() -> String {
+    let host = name::short_host_name();
+    match processes::pid_namespace() {
+        Some(namespace) => format!("{host}:{namespace:x}"),
+        None => host,
+    }
 }
 
 /// Returns `<pid>-<start time>`, which differs from the identity of a later process with the same
@@ -92,7 +108,7 @@ pub(super) fn mark_owner(directory: &Path, owner_pid: u32, runner_pid: u32) {
     }
 
     let process = process_identity(owner_pid);
-    let host = name::short_host_name();
+    let host = process_table_name();
     let runner = process_identity(runner_pid);
     let dir_name = directory.file_name().unwrap_or_default().display();
     let mark = format!("{host}/{runner}/{process}/{dir_name}");
@@ -140,9 +156,8 @@ impl RetainedDir {
         };
 
         let changed = path.metadata().ok()?.modified().ok()?;
-        // Another host name means another container or machine, whose processes cannot be seen.
-        let may_run_elsewhere =
-            host != name::short_host_name() && !is_older(changed, INVISIBLE_RUN_LIFETIME);
+        // The processes of another container or machine cannot be seen.
+        let may_run_elsewhere = host != process_table_name() && !has_invisible_run_ended(changed);
         let is_in_use = may_run_elsewhere || is_running(runner) || is_running(process);
 
         let is_renamed = path.file_name()? != dir_name;

@@ -10,7 +10,7 @@ use rustix::process::geteuid;
 use crate::os::secure_dir;
 
 /// The longest name of a socket in the directory.
-const LONGEST_SOCKET_NAME: &str = "fixture-4194304-0123456789abcdef";
+const LONGEST_SOCKET_NAME: &str = "fixture-4194304_f0000000-0123456789abcdef";
 
 /// Returns `$XDG_RUNTIME_DIR/peer`, or `/tmp/peer-<uid>` if that cannot be created or belongs to
 /// another user. It does not use `TMPDIR`, because all runs must find the same directory.
@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn a_directory_that_cannot_be_used_is_passed_over() {
         let runtime_dir =
-            std::env::temp_dir().join(peer_base::util::name::random_name("peer-session"));
+            std::env::temp_dir().join(peer_base::text::unique_name::random_name("peer-session"));
         assert_eq!(create_in_runtime_dir(&runtime_dir), None);
 
         secure_dir::create(&runtime_dir).unwrap();

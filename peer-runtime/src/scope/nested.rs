@@ -6,8 +6,8 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use peer_base::text::unique_name::random_name;
 use peer_base::util::io_thread;
-use peer_base::util::name::random_name;
 use peer_node::diag::error::Error;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;

@@ -3,7 +3,7 @@
 use std::ops::Deref;
 use std::time::Duration;
 
-use peer_base::util::name;
+use peer_base::text::unique_name;
 use peer_node::diag::error::Error;
 use peer_node::protocol::registry::RemoteFn;
 
@@ -183,20 +183,20 @@ pub fn ct_peer_labelled(path: &str, mut options: StartOptions, label: Option<Str
 pub fn ct_peer_name(path: &str) -> String {
     let scope = current::scope();
     if !scope.is_test() {
-        return name::from_function(path);
+        return unique_name::from_function(path);
     }
 
     let test_path = scope.path();
     let is_within_test = path
         .strip_prefix(&test_path)
         .is_some_and(|rest| rest.is_empty() || rest.starts_with("::"));
-    name::from_function(if is_within_test { path } else { &test_path })
+    unique_name::from_function(if is_within_test { path } else { &test_path })
 }
 
 /// Implements `ct_peer_name!("case")`: returns a peer name derived from the function `case` in
 /// `module`.
 pub fn ct_peer_name_of(module: &str, case: impl AsRef<str>) -> String {
-    name::from_function(&format!("{module}::{}", case.as_ref()))
+    unique_name::from_function(&format!("{module}::{}", case.as_ref()))
 }
 
 /// Returns start options with the `disks`, `fillable`, `incremental_syncs` and `clocks` of the

@@ -1,12 +1,13 @@
 //! What reports call a peer that has no label.
 
+use peer_base::text::unique_name;
 use peer_base::util::name;
 
 use crate::options::{Exec, StartOptions};
 
 /// Returns the part of the peer's name that its user has chosen, or else the name of its program.
 pub(crate) fn for_peer(name: &str, options: &StartOptions) -> String {
-    name::chosen_part(name)
+    unique_name::chosen_part(name)
         .map(str::to_owned)
         .or_else(|| program_name(options))
         .unwrap_or_else(|| "node".to_owned())
@@ -67,9 +68,9 @@ mod tests {
 
     #[test]
     fn a_chosen_name_comes_before_the_program() {
-        let derived = name::from_function("api::t");
+        let derived = unique_name::from_function("api::t");
         let redis = StartOptions::new().program("/bin/redis-server");
-        let names = [&derived, "cache", &name::random_name("queue")];
+        let names = [&derived, "cache", &unique_name::random_name("queue")];
         assert_eq!(
             names.map(|name| for_peer(name, &redis)),
             ["redis-server", "cache", "queue"]

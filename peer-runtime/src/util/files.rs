@@ -45,7 +45,8 @@ mod tests {
 
     #[test]
     fn directories_are_copied_with_all_below_them() {
-        let folder = std::env::temp_dir().join(peer_base::util::name::random_name("peer-files"));
+        let folder =
+            std::env::temp_dir().join(peer_base::text::unique_name::random_name("peer-files"));
         let path = |name: &str| folder.join(name);
         fs::create_dir_all(path("data/below")).unwrap();
         fs::write(path("data/rows"), "1").unwrap();

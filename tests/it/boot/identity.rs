@@ -345,10 +345,13 @@ async fn helper() -> Peer {
 #[peer_test(nodes = 1)]
 async fn nodes_have_the_name_of_their_test_and_are_numbered_from_one(nodes: Nodes) -> peer::Result {
     let mine = "it-boot-identity-nodes_have_the_name_of_their_test";
+    let first: u32 = nodes[0].name().rsplit('-').nth(1).unwrap().parse()?;
+    assert_eq!(first == 1, support::is_in_initial_pid_namespace());
+
     for (number, peer) in [
-        (1, &nodes[0]),
-        (2, &helper().await),
-        (3, &ct_peer!().await?),
+        (first, &nodes[0]),
+        (first + 1, &helper().await),
+        (first + 2, &ct_peer!().await?),
     ] {
         assert!(peer.name().starts_with(mine), "{}", peer.name());
         assert!(

@@ -136,7 +136,7 @@ async fn driven_crash() -> peer::Result {
 #[test]
 fn with_crash_it_takes_the_test_down() {
     run(&mut driven!("driven_crash")).failed().says(&[
-        "driven_crash-1-",
+        "driven_crash-",
         &Reason::Exited(3).to_string(),
         "sh -c",
         "program: \"sh\"",

@@ -105,3 +105,9 @@ fn has_ended(pid: u32) -> bool {
 fn to_pid(pid: u32) -> Pid {
     Pid::from_raw(i32::try_from(pid).unwrap()).unwrap()
 }
+
+/// Whether this process is in the machine's initial pid namespace. Only there do the counters in
+/// generated names start at 1.
+pub fn is_in_initial_pid_namespace() -> bool {
+    std::fs::read_link("/proc/self/ns/pid").unwrap() == std::path::Path::new("pid:[4026531836]")
+}

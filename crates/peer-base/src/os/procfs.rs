@@ -15,6 +15,7 @@ mod tcp;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::os::fd::RawFd;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 pub use fields::ProcFields;
@@ -124,6 +125,11 @@ impl ProcDir {
     /// link, but names no file.
     pub fn network_namespace(self) -> io::Result<PathBuf> {
         fs::read_link(self.path("ns/net"))
+    }
+
+    /// Returns the inode number that identifies the pid namespace.
+    pub fn pid_namespace(self) -> io::Result<u64> {
+        Ok(fs::metadata(self.path("ns/pid"))?.ino())
     }
 
     /// Lists the TCP sockets of the network namespace. The kernel takes milliseconds for each

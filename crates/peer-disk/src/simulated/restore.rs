@@ -23,7 +23,7 @@ use std::io;
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use peer_base::util::name::random_name;
+use peer_base::text::unique_name::random_name;
 use peer_report::facts::disk::loss::{FileLoss, NameChange, PowerLoss};
 
 use super::image::Image;

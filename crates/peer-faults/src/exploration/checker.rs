@@ -13,8 +13,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
+use peer_base::text::unique_name::random_name;
 use peer_base::util::io_thread;
-use peer_base::util::name::random_name;
 use peer_base::util::timeouts::Deadline;
 use peer_disk::crash::DiskState;
 use peer_node::diag::error::{DetailedKind, Error};

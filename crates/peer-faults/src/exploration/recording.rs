@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::path::PathBuf;
 
-use peer_base::util::name::random_name;
+use peer_base::text::unique_name::random_name;
 use peer_disk::Device;
 use peer_disk::crash::Recording;
 use peer_node::diag::error::{DetailedKind, Error};

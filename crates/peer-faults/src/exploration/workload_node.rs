@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 
-use peer_base::util::name::random_name;
+use peer_base::text::unique_name::random_name;
 use peer_runtime::options::{StartOptions, is_server, mentions_directory};
 use peer_runtime::resources::is_scope_temp_dir;
 

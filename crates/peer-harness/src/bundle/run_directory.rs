@@ -21,6 +21,7 @@ use peer_report::page;
 use peer_runtime::os::processes::start_time;
 use peer_runtime::os::secure_dir;
 use peer_runtime::process::client;
+use peer_runtime::resources::qualified_pid::QualifiedPid;
 use peer_runtime::resources::retention;
 
 use crate::context::target_paths;
@@ -37,7 +38,7 @@ pub(super) static NAME: LazyLock<String> = LazyLock::new(|| {
     let runner = client::runner_pid().unwrap_or_else(std::process::id);
     let started = humantime::format_rfc3339_seconds(start_time(runner));
     // GitHub does not allow colons in the file names of an artifact.
-    format!("{started}-{runner}").replace(':', ".")
+    format!("{started}-{}", QualifiedPid::new(runner)).replace(':', ".")
 });
 
 /// Whether bundles are written, which is the default. [`DUMP_DIR_VARIABLE`] can turn them off.
@@ -163,7 +164,7 @@ fn remove_old_runs(parent: &Path) -> io::Result<()> {
 pub(super) fn parse_start_time(name: &str) -> Option<SystemTime> {
     let (time, pid) = name.rsplit_once('-')?;
     // The time would also parse with colons, but `NAME` never has any.
-    if name.contains(':') || pid.parse::<u32>().is_err() {
+    if name.contains(':') || QualifiedPid::parse(pid).is_none() {
         return None;
     }
     humantime::parse_rfc3339(&time.replace('.', ":")).ok()
@@ -176,11 +177,15 @@ mod tests {
     #[test]
     fn only_directories_of_runs_are_removed() {
         assert!(parse_start_time("2026-03-31T09.30.00Z-4711").is_some());
+        assert!(parse_start_time("2026-03-31T09.30.00Z-4711_f000014e").is_some());
         for other in [
             "important",
             "2026-03-31",
             "2026-03-31T09.30.00Z",
             "2026-03-31T09:30:00Z-4711",
+            "2026-03-31T09.30.00Z-4711_saved",
+            "2026-03-31T09.30.00Z-4711_2",
+            "2026-03-31T09.30.00Z-4711_bad",
             "backup-4711",
             "",
         ] {

@@ -7,6 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use peer_base::text::unique_name;
 use peer_base::util::name;
 use peer_base::util::timeouts::Deadline;
 use rustix::fs::FlockOperation::NonBlockingLockExclusive;
@@ -71,10 +72,11 @@ impl RelayDirectory {
         remove_abandoned(parent);
 
         let path = loop {
-            let path = parent.join(name::random_name(DIRECTORY_PREFIX.trim_end_matches('-')));
+            let path = parent.join(unique_name::random_name(
+                DIRECTORY_PREFIX.trim_end_matches('-'),
+            ));
             match secure_dir::create(&path) {
-                // A process with the same pid in another container has already created this path,
-                // so try another name.
+                // An earlier process with the same pid has left this path, so try another name.
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
                 Err(error) => return Err(creation_error(&path, &error)),
                 Ok(()) => break path,

@@ -18,7 +18,7 @@ use std::time::{Duration, SystemTime};
 use object::Endianness;
 use object::elf::{FileHeader64, PT_INTERP, ProgramHeader64};
 use object::read::elf::{FileHeader, ProgramHeader};
-use peer_base::util::name;
+use peer_base::text::unique_name;
 
 use crate::os::loader::{EXECUTABLE, LOADER, PORTABLE_SUFFIX};
 use crate::os::{self, processes, secure_dir};
@@ -52,7 +52,7 @@ pub(super) fn create_or_reuse() -> io::Result<PathBuf> {
 
     remove_old(&base);
     // Write under another name and then rename, so that no process sees half a copy.
-    let unfinished = base.join(name::random_name("new"));
+    let unfinished = base.join(unique_name::random_name("new"));
     fs::create_dir(&unfinished)?;
     let created = write_files(&unfinished).and_then(|()| fs::rename(&unfinished, &folder));
     if let Err(error) = created {

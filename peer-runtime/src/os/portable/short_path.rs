@@ -5,14 +5,14 @@
 use std::path::{self, Path, PathBuf};
 use std::{fs, io};
 
-use peer_base::util::name;
+use peer_base::text::unique_name;
 
 pub(crate) struct ShortPath(PathBuf);
 
 impl ShortPath {
     pub(crate) fn new(file: &Path) -> io::Result<Self> {
         // Use `/tmp` directly, since the path in `TMPDIR` may be too long.
-        let link = Path::new("/tmp").join(name::random_name(Some("peer-socket")));
+        let link = Path::new("/tmp").join(unique_name::random_name(Some("peer-socket")));
         std::os::unix::fs::symlink(path::absolute(file)?, &link)?;
         Ok(Self(link))
     }

@@ -19,7 +19,8 @@ struct TempSlotDir(PathBuf);
 
 impl TempSlotDir {
     fn new() -> Self {
-        let path = std::env::temp_dir().join(peer_base::util::name::random_name("peer-slots"));
+        let path =
+            std::env::temp_dir().join(peer_base::text::unique_name::random_name("peer-slots"));
         secure_dir::create(&path).unwrap();
         Self(path)
     }

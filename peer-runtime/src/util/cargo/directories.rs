@@ -250,6 +250,8 @@ pub(super) fn path_from_env(variable: &str) -> Option<PathBuf> {
 mod tests {
     use std::fs;
 
+    use peer_base::text::unique_name;
+
     use super::*;
 
     const TEST: &str = "it-0123456789abcdef";
@@ -261,7 +263,7 @@ mod tests {
         let top = env::temp_dir()
             .canonicalize()
             .unwrap()
-            .join(name::random_name("peer-cargo"));
+            .join(unique_name::random_name("peer-cargo"));
         for folder in folders {
             fs::create_dir_all(top.join(folder)).unwrap();
         }

@@ -21,6 +21,9 @@ const SIGKILL_BIT: u64 = 1 << (libc::SIGKILL - 1);
 const TICKS_PER_SECOND: u64 = 100;
 const MILLISECONDS_PER_TICK: u64 = 1000 / TICKS_PER_SECOND;
 
+/// `PID_NS_INIT_INO`, the inode number of the pid namespace in which the machine has booted.
+const INITIAL_PID_NAMESPACE: u64 = 0xEFFF_FFFC;
+
 /// A snapshot of a process's entry in `/proc`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProcessTableEntry {
@@ -169,6 +172,14 @@ pub fn start_time(pid: u32) -> SystemTime {
     let boot_time = SystemTime::UNIX_EPOCH + Duration::from_secs(boot_seconds);
     let ticks_after_boot = ProcessTableEntry::read(pid).map_or(0, |entry| entry.start_time);
     boot_time + Duration::from_secs(ticks_after_boot / TICKS_PER_SECOND)
+}
+
+/// Returns the id of this process's pid namespace, or `None` for the machine's initial one. The
+/// kernel reuses an id only after all processes of its namespace have ended.
+pub fn pid_namespace() -> Option<u64> {
+    // A kernel without pid namespaces lacks the file.
+    let id = ProcDir::Own.pid_namespace().ok()?;
+    (id != INITIAL_PID_NAMESPACE).then_some(id)
 }
 
 /// Whether a debugger is attached to this process.

@@ -121,6 +121,11 @@ pub fn start_time(pid: u32) -> SystemTime {
     SystemTime::UNIX_EPOCH + Duration::from_secs(info(pid).map_or(0, |info| info.pbi_start_tvsec))
 }
 
+/// Returns `None`, because macOS has no pid namespaces.
+pub fn pid_namespace() -> Option<u64> {
+    None
+}
+
 pub fn is_debugged() -> bool {
     info(std::process::id()).is_ok_and(|info| info.pbi_flags & TRACED != 0)
 }

@@ -39,11 +39,16 @@ mod tests {
     use std::fs::Permissions;
     use std::os::unix::fs::{PermissionsExt, symlink};
 
+    use rand::RngExt;
+    use rand::rand_core::UnwrapErr;
+    use rand::rngs::SysRng;
+
     use super::*;
 
     #[test]
     fn only_a_directory_of_this_user_alone_is_private() {
-        let folder = std::env::temp_dir().join(crate::util::name::random_name("peer-private"));
+        let suffix = UnwrapErr(SysRng).random::<u64>();
+        let folder = std::env::temp_dir().join(format!("peer-private-{suffix:x}"));
         let own = folder.join("own");
         create(&folder).unwrap();
         create_or_open(&own).unwrap();

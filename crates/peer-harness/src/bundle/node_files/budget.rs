@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn the_record_of_copies_does_not_keep_a_run_directory() {
-        let name = peer_base::util::name::random_name("peer-copies");
+        let name = peer_base::text::unique_name::random_name("peer-copies");
         let run = run_directory::create_unique_dir(&std::env::temp_dir(), &name).unwrap();
         record_copied_bytes(&run, 1).unwrap();
 

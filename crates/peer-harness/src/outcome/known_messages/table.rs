@@ -70,7 +70,7 @@ mod tests {
     }
 
     fn new_path() -> std::path::PathBuf {
-        std::env::temp_dir().join(peer_base::util::name::random_name("peer-shapes"))
+        std::env::temp_dir().join(peer_base::text::unique_name::random_name("peer-shapes"))
     }
 
     fn count_known(path: &Path, range: std::ops::Range<u64>) -> usize {

@@ -2,12 +2,13 @@
 
 use std::collections::HashSet;
 use std::ffi::OsString;
+use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use std::{fs, process};
 
 use peer_base::text::sanitize;
+use peer_base::text::unique_name::random_name;
 use peer_base::util::name;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::{RenderedReport, skip_reason};
@@ -190,7 +191,7 @@ impl JUnitReporter {
 
         let mut temporary_name = OsString::from(".");
         temporary_name.push(self.target.file_name().unwrap_or_default());
-        temporary_name.push(format!(".{}", process::id()));
+        temporary_name.push(random_name(".new"));
         let temporary = self.target.with_file_name(temporary_name);
 
         let written =
