@@ -9,6 +9,38 @@ use support::{DEADLINE, says};
 /// A time-out for tests that wait until it expires.
 const SHORT: Duration = Duration::from_millis(30);
 
+/// A request that holds `BYTES` on the stack while it waits.
+async fn request_with_buffer<const BYTES: usize>() -> bool {
+    let buffer = [0_u8; BYTES];
+    tokio::task::yield_now().await;
+    std::hint::black_box(&buffer).len() == BYTES
+}
+
+#[test]
+fn a_wait_does_not_grow_with_its_attempts_or_its_closure() {
+    let small = peer::eventually(DEADLINE, request_with_buffer::<1>);
+    let large = peer::eventually(DEADLINE, request_with_buffer::<8192>);
+    let nested = peer::eventually(DEADLINE, || {
+        peer::eventually(DEADLINE, request_with_buffer::<8192>)
+    });
+    let buffer = [0_u8; 8192];
+    let capturing = peer::eventually(DEADLINE, move || async move { buffer[0] == 0 });
+
+    let sizes = [
+        size_of_val(&large),
+        size_of_val(&nested),
+        size_of_val(&capturing),
+    ];
+    assert_eq!(sizes, [size_of_val(&small); 3]);
+}
+
+#[tokio::test]
+async fn nested_waits_around_a_large_buffer_fit_the_stack() -> peer::Result {
+    let inner = || peer::eventually(DEADLINE, request_with_buffer::<65536>);
+    peer::eventually(DEADLINE, || peer::eventually(DEADLINE, inner)).await?;
+    Ok(())
+}
+
 #[peer_test]
 async fn looks_until_it_finds_something() -> peer::Result {
     let looks = Cell::new(0);

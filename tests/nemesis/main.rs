@@ -6,6 +6,7 @@ mod campaigns;
 mod custom;
 mod faults;
 mod files;
+mod future_sizes;
 mod histories;
 mod lanes;
 mod page;

@@ -39,5 +39,6 @@ use peer_base::util::threads;
 pub fn block_on<F: IntoFuture>(future: F) -> F::Output {
     // Disable tokio's cooperative budget. Only the scheduler can wake a task that has used up its
     // budget, and this function blocks the scheduler's thread.
-    threads::block_on(tokio::task::unconstrained(future.into_future()))
+    let future = Box::pin(future.into_future());
+    threads::block_on(tokio::task::unconstrained(future))
 }

@@ -17,6 +17,7 @@
 use std::any::type_name;
 use std::cell::Cell;
 use std::hash::{Hash, Hasher};
+use std::pin::Pin;
 use std::{io, mem};
 
 use peer_base::os::downcast;
@@ -100,8 +101,10 @@ pub(crate) fn record_negative_answers<R>(negative_count: usize, total_count: usi
 }
 
 /// Runs one attempt. The error describes a result that means "not yet".
+///
+/// The user's future comes in a box, because each `async fn` that it passes would hold a copy.
 pub(crate) async fn run_attempt<L: Look>(
-    look: impl Future<Output = L>,
+    look: Pin<Box<impl Future<Output = L>>>,
 ) -> Result<PollSuccess<L::Found>, String> {
     let attempt = async {
         let mut success = classify_result(look.await)?;

@@ -85,7 +85,8 @@ where
     L: Look,
     F: Future<Output = L>,
 {
-    poll_until_success("eventually", limit, look, Location::caller())
+    // The box keeps what the closure captures from being held twice.
+    poll_until_success("eventually", limit, Box::new(look), Location::caller())
 }
 
 /// Implements [`eventually`]. `name` is the public function that the test has called at `location`.
@@ -109,7 +110,8 @@ where
     loop {
         wait.attempts += 1;
         let started_at = Instant::now();
-        let failure = match io_thread::within(deadline, run_attempt(look())).await {
+        let attempt = run_attempt(Box::pin(look()));
+        let failure = match io_thread::within(deadline, attempt).await {
             Some(Ok(PollSuccess { found, ambiguity })) => {
                 // The answer ends the wait, but may have meant "not yet", as `Ok(None)` may.
                 if let Some(answer) = ambiguity {

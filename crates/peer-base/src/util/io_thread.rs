@@ -30,6 +30,11 @@ pub fn handle() -> &'static Handle {
     RUNTIME.get_or_init(start_runtime)
 }
 
+/// Whether the caller runs on the I/O thread.
+pub fn is_current() -> bool {
+    std::thread::current().name() == Some(NAME)
+}
+
 fn start_runtime() -> Handle {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -1,7 +1,7 @@
 //! Records the operations of one client.
 
 use std::fmt::{self, Display};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -128,7 +128,8 @@ impl<C: Checker> Client<C> {
         input: C::Input,
         request: impl Future<Output = Result<C::Output, E>>,
     ) -> Option<C::Output> {
-        self.record(key, input, request, Clone::clone).await
+        self.record(key, input, Box::pin(request), Clone::clone)
+            .await
     }
 
     /// Like [`call`](Self::call), but the request can say that it was
@@ -139,7 +140,8 @@ impl<C: Checker> Client<C> {
         input: C::Input,
         request: impl Future<Output = Result<C::Output, RequestError>>,
     ) -> Option<C::Output> {
-        self.record(key, input, request, Clone::clone).await
+        self.record(key, input, Box::pin(request), Clone::clone)
+            .await
     }
 
     /// Records the start of an operation. Send the request afterwards, and then record its outcome
@@ -158,12 +160,13 @@ impl<C: Checker> Client<C> {
         }
     }
 
-    /// Runs and records a request. `to_output` converts its reply into the checker's type.
+    /// Runs and records a request. `to_output` converts its reply into the checker's type. The
+    /// request comes in a box, because each `async fn` that it passes would hold a copy.
     pub(super) async fn record<T, E: Into<RequestError>>(
         &self,
         key: &str,
         input: C::Input,
-        request: impl Future<Output = Result<T, E>>,
+        request: Pin<Box<impl Future<Output = Result<T, E>>>>,
         to_output: impl FnOnce(&T) -> C::Output,
     ) -> Option<T> {
         let send = async {

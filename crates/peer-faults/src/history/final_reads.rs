@@ -81,7 +81,7 @@ impl<C: Checker> History<C> {
         read: impl AsyncFn(Client<C>, &str, &mut S) -> T,
     ) -> impl Future<Output = Result> {
         let caller = Location::caller();
-        let phase = self.run_final_phase(count, state, read);
+        let phase = Box::pin(self.run_final_phase(count, state, read));
         async move {
             let result = PollingCode::Library.run(phase).await;
             result.map_err(|error| Failure::from(error).located(caller))
@@ -204,7 +204,8 @@ impl<C: Checker> History<C> {
                 for attempt in 0.. {
                     let factor = 1 << MAX_TIMEOUT_DOUBLINGS.min(attempt);
                     let timeout = self.timeout.saturating_mul(factor);
-                    read(self.client(rank).into_final(timeout), key, state).await;
+                    let client = self.client(rank).into_final(timeout);
+                    Box::pin(read(client, key, state)).await;
 
                     if attempts.has_succeeded(self) {
                         break;

@@ -26,7 +26,7 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         key: &str,
         request: impl Future<Output = Result<Option<V>, E>>,
     ) -> Option<Option<V>> {
-        self.record(key, Read, request, |value| {
+        self.record(key, Read, Box::pin(request), |value| {
             value.clone().map_or(Empty, Value)
         })
         .await
@@ -39,7 +39,8 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         value: V,
         request: impl Future<Output = Result<(), E>>,
     ) -> Option<()> {
-        self.record(key, Write(value), request, |()| Done).await
+        self.record(key, Write(value), Box::pin(request), |()| Done)
+            .await
     }
 
     /// Records a delete.
@@ -48,7 +49,7 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         key: &str,
         request: impl Future<Output = Result<(), E>>,
     ) -> Option<()> {
-        self.record(key, Delete, request, |()| Done).await
+        self.record(key, Delete, Box::pin(request), |()| Done).await
     }
 
     /// Records a compare-and-set. `request` returns whether the register had the value `old`.
@@ -59,7 +60,7 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         new: V,
         request: impl Future<Output = Result<bool, E>>,
     ) -> Option<bool> {
-        self.record(key, CompareAndSet(old, new), request, |matched| {
+        self.record(key, CompareAndSet(old, new), Box::pin(request), |matched| {
             if *matched { Done } else { Mismatch }
         })
         .await
@@ -74,7 +75,7 @@ impl Client<KeyValue> {
         key: &str,
         request: impl Future<Output = Result<String, E>>,
     ) -> Option<String> {
-        self.record(key, Get, request, |value| Some(value.clone()))
+        self.record(key, Get, Box::pin(request), |value| Some(value.clone()))
             .await
     }
 
@@ -85,7 +86,7 @@ impl Client<KeyValue> {
         value: &str,
         request: impl Future<Output = Result<(), E>>,
     ) -> Option<()> {
-        self.record(key, Put(value.to_owned()), request, |()| None)
+        self.record(key, Put(value.to_owned()), Box::pin(request), |()| None)
             .await
     }
 
@@ -96,7 +97,7 @@ impl Client<KeyValue> {
         value: &str,
         request: impl Future<Output = Result<(), E>>,
     ) -> Option<()> {
-        self.record(key, Append(value.to_owned()), request, |()| None)
+        self.record(key, Append(value.to_owned()), Box::pin(request), |()| None)
             .await
     }
 }
@@ -110,8 +111,10 @@ impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         element: T,
         request: impl Future<Output = Result<(), E>>,
     ) -> Option<()> {
-        self.record(key, SetInput::Add(element), request, |()| Vec::new())
-            .await
+        self.record(key, SetInput::Add(element), Box::pin(request), |()| {
+            Vec::new()
+        })
+        .await
     }
 
     /// Records a read of all elements.
@@ -120,7 +123,8 @@ impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         key: &str,
         request: impl Future<Output = Result<Vec<T>, E>>,
     ) -> Option<Vec<T>> {
-        self.record(key, SetInput::Read, request, Vec::clone).await
+        self.record(key, SetInput::Read, Box::pin(request), Vec::clone)
+            .await
     }
 }
 
@@ -134,7 +138,7 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         value: V,
         request: impl Future<Output = Result<O, E>>,
     ) -> Option<O> {
-        self.record(key, LogInput::Append(value), request, |offset| {
+        self.record(key, LogInput::Append(value), Box::pin(request), |offset| {
             LogOutput::Appended((*offset).into())
         })
         .await
@@ -148,7 +152,7 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         from: u64,
         request: impl Future<Output = Result<Vec<(u64, V)>, E>>,
     ) -> Option<Vec<(u64, V)>> {
-        self.record(key, LogInput::Poll(from), request, |records| {
+        self.record(key, LogInput::Poll(from), Box::pin(request), |records| {
             LogOutput::Records(records.clone())
         })
         .await
@@ -161,7 +165,7 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
         key: &str,
         request: impl Future<Output = Result<Vec<(u64, V)>, E>>,
     ) -> Option<Vec<(u64, V)>> {
-        self.record(key, LogInput::Read, request, |records| {
+        self.record(key, LogInput::Read, Box::pin(request), |records| {
             LogOutput::Records(records.clone())
         })
         .await
@@ -212,6 +216,6 @@ impl Client<Lists> {
         steps: &[Step],
         request: impl Future<Output = Result<Vec<Vec<u64>>, RequestError>>,
     ) -> Option<Vec<Vec<u64>>> {
-        self.try_call("", steps.to_vec(), request).await
+        self.try_call("", steps.to_vec(), Box::pin(request)).await
     }
 }

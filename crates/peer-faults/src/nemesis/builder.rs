@@ -202,7 +202,7 @@ impl<'a> Nemesis<'a> {
         F: Future<Output: Look<Found: Borrow<Peer>>> + 'a,
     {
         let finder: RoleFinder<'a> = Box::new(move || {
-            let finding = find();
+            let finding = Box::pin(find());
             Box::pin(async {
                 let node = finding.await.found()?;
                 Ok(node.borrow().clone())
@@ -373,6 +373,8 @@ impl<'a> Nemesis<'a> {
     ) -> impl Future<Output = Result> {
         let caller = Location::caller();
         let to_failure = move |error: Error| Failure::from(error).located(caller);
+        // Without the box, the future below would hold the workload twice.
+        let workload = Box::pin(workload);
 
         async move {
             let (player, plan) = self

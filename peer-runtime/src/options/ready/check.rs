@@ -21,7 +21,7 @@ struct CheckClosure(Option<Box<dyn Fn(IpAddr) -> CheckFuture + Send + Sync>>);
 /// to another thread to drop.
 impl Drop for CheckClosure {
     fn drop(&mut self) {
-        if std::thread::current().name() == Some(io_thread::NAME) {
+        if io_thread::is_current() {
             let closure = self.0.take();
             // If no thread can start, the closure is dropped here.
             let _ = threads::spawn("peer-ready", move || drop(closure));
@@ -59,7 +59,7 @@ impl ReadyCheck {
         let call = move |ip| -> CheckFuture {
             let check = Arc::clone(&check);
             Box::pin(async move {
-                let success = run_attempt(check(ip)).await?;
+                let success = run_attempt(Box::pin(check(ip))).await?;
                 Ok(success.ambiguity)
             })
         };
