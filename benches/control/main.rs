@@ -3,7 +3,7 @@
 //!
 //! `cargo bench --bench control` prints lines `name value unit ratio-to-floor`, then a Markdown
 //! table and which marks are met. `PEER_BENCH=boot,call` runs some parts: any of `boot`, `call`,
-//! `throughput`, `echo`, `fleet`, `memory`, `closures` and `output`; `otp` adds OTP's figures to
+//! `throughput`, `echo`, `fleet`, `memory`, `closures`, `output` and `reads`; `otp` adds OTP's figures to
 //! them. The floor of `closures` is the call of an async `#[remote]` function.
 //!
 //! Latencies are measured twice: with all threads bound to one CPU, and unbound. Values are
@@ -25,13 +25,14 @@ mod floor;
 mod otp;
 mod output;
 mod peers;
+mod reads;
 mod targets;
 
 use otp::Otp;
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
-const PARTS: [&str; 9] = [
+const PARTS: [&str; 10] = [
     "boot",
     "call",
     "throughput",
@@ -40,6 +41,7 @@ const PARTS: [&str; 9] = [
     "memory",
     "closures",
     "output",
+    "reads",
     "otp",
 ];
 
@@ -94,9 +96,11 @@ fn run() -> Outcome {
             }
             "closures" => closures::measure(&mut table, &runtime)?,
             "output" => output::measure(&mut table)?,
+            "reads" => reads::measure(&mut table)?,
             _ => {}
         }
-        if let Some(otp) = otp.as_ref().filter(|_| part != "output") {
+        let otp_has_part = !["output", "reads"].contains(&part);
+        if otp_has_part && let Some(otp) = &otp {
             // Right after the part, so that the load on the machine is the same.
             otp.run(&mut table, part, "")?;
         }

@@ -30,7 +30,15 @@ const fn megabytes(text: &'static str, figure: &'static str, most: f64) -> Mark 
     }
 }
 
-pub(crate) const MARKS: [Mark; 19] = [
+pub(crate) const MARKS: [Mark; 20] = [
+    Mark {
+        text: "output of an idle peer: at most 200 µs",
+        figure: "idle_output",
+        against: None,
+        factor: 200.0,
+        unit: " µs",
+        at_least: false,
+    },
     at_most("boot: at most 3x floor", "boot_stdio", "floor_boot", 3.0),
     least(
         "calls per second, standard I/O: at least 3x OTP's",

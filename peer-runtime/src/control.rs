@@ -13,6 +13,7 @@ pub mod peer_dirs;
 pub(crate) mod remote;
 mod resolve;
 pub mod restart;
+mod run_turns;
 mod spawn;
 pub(crate) mod task;
 pub(crate) mod tool;

@@ -20,12 +20,12 @@ use peer_base::util::io_thread::{self, PendingFutures};
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{self, Deadline};
 use peer_node::diag::error::Error;
-use peer_node::protocol::link::reader::AsyncFdReader;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use crate::calls::connection::{self, ConnectionContext, ConnectionEvent};
 use crate::hosts::HostConnection;
+use crate::link::streams::{StreamKind, StreamReader};
 use crate::options::{Input, ReadyCondition};
 use crate::output::journal::OutputSource;
 use crate::process::client::SpawnRequest;
@@ -151,9 +151,12 @@ impl ReadinessMonitor {
         };
         // Standard output counts as the console, whichever pipe carries it.
         let stdout_source = OutputSource::Console;
-        for (source, pipe) in [(stdout_source, stdout), (console_source, console)] {
+        for (kind, source, pipe) in [
+            (StreamKind::Stdout, stdout_source, stdout),
+            (StreamKind::Console, console_source, console),
+        ] {
             if let Some(pipe) = pipe {
-                let reader = AsyncFdReader::new(pipe)?;
+                let reader = context.open_stream(kind, pipe)?;
                 let forwarding = Arc::clone(self).forward_output(context.clone(), source, reader);
                 tasks.push(io_thread::spawn(forwarding));
             }
@@ -174,7 +177,7 @@ impl ReadinessMonitor {
         self: Arc<Self>,
         context: ConnectionContext,
         source: OutputSource,
-        reader: AsyncFdReader,
+        reader: StreamReader,
     ) {
         let mut search = match &self.checker.condition {
             ReadyCondition::Line(text) => Some(OutputTextSearch::new(text)),

@@ -7,6 +7,7 @@
 
 pub(crate) mod address;
 pub(crate) mod boot_failure;
+pub mod catch_up;
 pub(crate) mod console;
 mod crash_site;
 #[cfg_attr(not(feature = "erlang"), path = "state/erlang_peer/none.rs")]

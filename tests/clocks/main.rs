@@ -8,6 +8,7 @@
 )]
 
 mod alarms;
+mod dropped_runs;
 mod escapes;
 mod etcd;
 mod faults;

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use peer::prelude::*;
+use support::logging_server::{ServerKind, check_getters_after_exits, check_reads_after_replies};
 use support::{command, run, says};
 
 use crate::checks;
@@ -22,6 +23,17 @@ async fn an_argument_of_a_test_names_the_host(nodes: Nodes) {
 #[peer_test]
 async fn all_works_behind_a_prefix() -> peer::Result {
     checks::works(here()?).await
+}
+
+#[peer_test(strict)]
+async fn reads_on_a_host_include_the_line_before_a_reply() -> peer::Result {
+    check_reads_after_replies(ServerKind::Program, Some(here()?)).await?;
+    check_reads_after_replies(ServerKind::Node, Some(here()?)).await
+}
+
+#[peer_test(strict)]
+async fn the_getters_know_of_an_earlier_exit_on_a_host() -> peer::Result {
+    check_getters_after_exits(Some(here()?)).await
 }
 
 #[peer_test]

@@ -85,6 +85,12 @@ pub trait SkipOwner {
     /// step.
     fn is_cancelled(&self) -> bool;
 
+    /// Whether the nodes have written output or messages since the test's last turn.
+    fn has_unseen_output(&self) -> bool;
+
+    /// Lets the task that awaits the run react to what the nodes have done. It may cancel the run.
+    fn give_turn(&self);
+
     /// Lets the test networks of the nodes deliver what is due. Returns `None` if there is no such
     /// network, or else whether a link still delays a frame.
     fn has_delayed_frames(&self) -> Option<bool>;

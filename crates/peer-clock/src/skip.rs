@@ -4,8 +4,9 @@
 //!
 //! 1. waits until the threads of all nodes rest, and freezes their clocks (`rest`);
 //! 2. begins again if a node awaits data that takes real time to arrive (`outside_work`);
-//! 3. chooses its length from the timers of the nodes (`pace`);
-//! 4. moves the clocks and the timers (`node_step`).
+//! 3. lets the test see what the nodes have written, and then begins again (`test_turns`);
+//! 4. chooses its length from the timers of the nodes (`pace`);
+//! 5. moves the clocks and the timers (`node_step`).
 //!
 //! After the last step, the run waits once more, so that the work of its timers is done.
 
@@ -19,6 +20,7 @@ mod outside_work;
 mod pace;
 mod patience;
 mod rest;
+mod test_turns;
 
 use std::ops::ControlFlow;
 use std::sync::MutexGuard;
@@ -35,6 +37,7 @@ use self::outside_work::OutsideWork;
 use self::pace::{Pace, PendingTimer};
 use self::patience::{Patience, SHORT_CPU_TIME, WaitCost};
 use self::rest::{FrozenClocks, RestOutcome};
+use self::test_turns::TestTurns;
 use crate::deadlines::unskipped;
 use crate::formula::{Nanos, duration, nanos};
 use crate::interface::{
@@ -93,6 +96,7 @@ struct Run<'a> {
     patience: Patience,
     pace: Pace,
     outside_work: OutsideWork<'a>,
+    test_turns: TestTurns<'a>,
     computations: Computations,
     coarse_steps: CoarseSteps,
     witnesses: Vec<ReadWitness>,
@@ -120,6 +124,7 @@ impl<'a> Run<'a> {
             patience: Patience::new(patience, tried_in_vain),
             pace: Pace::new(total),
             outside_work: OutsideWork::new(owner, patience, awaits_frames),
+            test_turns: TestTurns::new(owner, patience),
             computations: Computations::default(),
             coarse_steps: CoarseSteps::default(),
             witnesses: Vec::new(),
@@ -158,6 +163,18 @@ impl<'a> Run<'a> {
             rest::thaw(self.clocks);
             return Ok(ControlFlow::Break(()));
         }
+
+        // A node that does not rest has already kept this step waiting, and would do so again.
+        let is_between_steps =
+            self.mode == SkipMode::Stepped && frozen.outcome == RestOutcome::AtRest;
+        if is_between_steps && self.test_turns.is_due(self.outside_work.has_traffic) {
+            // The test may use the clocks in its turn.
+            rest::thaw(self.clocks);
+            drop(turns);
+            self.test_turns.give();
+            return Ok(ControlFlow::Continue(()));
+        }
+
         self.step(frozen, time_left);
         Ok(ControlFlow::Continue(()))
     }
@@ -236,6 +253,7 @@ impl<'a> Run<'a> {
         }
         self.skipped += step;
         self.outside_work.begin_next_step();
+        self.test_turns.begin_next_step();
         let passed = self.time_passed(time::monotonic()).min(self.total);
         self.owner.on_step(self.steps, duration(passed));
     }

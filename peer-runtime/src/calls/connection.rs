@@ -31,6 +31,7 @@ use super::{barrier, lost_errors};
 use crate::link::handshake::{self, NodeHello};
 use crate::link::legacy_protocol;
 use crate::link::pending_calls::{CallAnswer, RemovedCall};
+use crate::link::streams::{StreamKind, StreamReader};
 use crate::link::tcp::{AcceptedConnection, ControlListener};
 use crate::os::crash_notice::{CrashNotice, NoticeJoiner};
 use crate::output::journal::OutputSource;
@@ -103,7 +104,7 @@ impl ConnectionContext {
 
             let reader = FrameReader {
                 stream: FrameStream::text_then_frames(self.peer.link.frame_limit),
-                reader: AsyncFdReader::new(frames)?,
+                reader: self.open_stream(StreamKind::Stdout, frames)?,
                 context: self,
             };
             tasks.push(io_thread::spawn(reader.run()));
@@ -122,6 +123,12 @@ impl ConnectionContext {
         Ok(())
     }
 
+    /// Returns the reader of a non-blocking descriptor on which the peer's data arrives.
+    pub(crate) fn open_stream(&self, kind: StreamKind, fd: OwnedFd) -> io::Result<StreamReader> {
+        let reader = AsyncFdReader::new(fd)?;
+        Ok(self.peer.link.streams.add(kind, reader))
+    }
+
     /// Starts reading the console output, if the console has its own pipe.
     pub(crate) fn spawn_console_reader(
         &self,
@@ -132,7 +139,7 @@ impl ConnectionContext {
             let reader = read_console(
                 Arc::clone(&self.peer),
                 OutputSource::Console,
-                AsyncFdReader::new(console)?,
+                self.open_stream(StreamKind::Console, console)?,
                 self.process_exited.clone(),
                 |_| {},
             );
@@ -168,7 +175,7 @@ impl ConnectionContext {
         self.handle_hello(hello);
 
         let frame_reader = FrameReader {
-            reader,
+            reader: self.peer.link.streams.add(StreamKind::Socket, reader),
             stream,
             context: self,
         };
@@ -194,7 +201,7 @@ impl ConnectionContext {
 }
 
 pub(crate) struct FrameReader {
-    pub(crate) reader: AsyncFdReader,
+    pub(crate) reader: StreamReader,
     pub(crate) stream: FrameStream,
     pub(crate) context: ConnectionContext,
 }
@@ -498,7 +505,7 @@ fn record_nested_crashes(peer: &Incarnation, payload: &[u8]) -> Result<(), Reaso
 pub(crate) async fn read_console(
     peer: Arc<Incarnation>,
     source: OutputSource,
-    reader: AsyncFdReader,
+    reader: StreamReader,
     mut process_exited: watch::Receiver<bool>,
     mut on_output: impl FnMut(&[u8]) + Send,
 ) {

@@ -8,6 +8,7 @@ use peer_node::diag::error::{DetailedKind, Error};
 use peer_report::facts::clock_fault::ClockFault;
 
 use super::peer::Peer;
+use super::run_turns;
 use crate::faults::clock::{ClockDevice, ClockSkip};
 
 /// The clock of a peer that has the option [`clock`](crate::StartOptions::clock), and of all its
@@ -109,7 +110,9 @@ impl Clock {
     /// ticks each time.
     ///
     /// The real time of the steps counts as a part of `time`. Dropping the future ends the run
-    /// after the present step.
+    /// after the present step. Before each step, the test sees the output and the messages of the
+    /// previous one. So a `select!` with [`wait_for_line`](Peer::wait_for_line) ends the run at the
+    /// time of that line.
     ///
     /// # Fast timers
     /// An interval that is shorter than a 4,000th of `time`, which is 0.9 s of an hour, may tick
@@ -286,8 +289,14 @@ impl Clocks {
             ));
         };
 
+        let peers = self.clocks.iter().map(|clock| clock.0.clone()).collect();
+        let (test, turn_taker) = run_turns::connect(peers);
         // One device performs the skip for all of them.
-        first.skip(devices.clone(), skip).await
+        tokio::select! {
+            biased;
+            result = first.skip(devices.clone(), skip, test) => result,
+            never = turn_taker.take_turns() => match never {},
+        }
     }
 
     /// Returns the device of each clock once. Fails unless this time can pass on each clock.

@@ -27,10 +27,10 @@ use crate::link::pending_calls::CallName;
 use crate::options::StartOptions;
 use crate::output::journal::{OutputLoss, OutputSource};
 use crate::output::line::Line;
-use crate::state::address;
 use crate::state::handle::PeerHandle;
 use crate::state::incarnation::Incarnation;
 use crate::state::peer_state::PeerState;
+use crate::state::{address, catch_up};
 use crate::verdicts::observation::Observation;
 
 /// A handle to a peer. Clones refer to the same peer, and dropping them does not stop it.
@@ -321,7 +321,11 @@ impl Peer {
         Barrier::new(name, Ok(self.handle.launch_spec().owner.clone()))
     }
 
-    /// Returns the state of the peer, without waiting. Mirrors OTP's `get_state/1`.
+    /// Returns the state of the peer. Mirrors OTP's `get_state/1`.
+    ///
+    /// If the process has exited before this call, the state is `Down`. To give the reason, the
+    /// call then blocks until `peer` has collected the exit. For a peer on another host, it costs a
+    /// round trip.
     ///
     /// To expect a crash, await [`gone`](Self::gone) instead. If this method returns `Down`, the
     /// test also counts as having noticed the crash, and the crash no longer fails the test. To log
@@ -329,6 +333,9 @@ impl Peer {
     #[doc(alias = "get_state")]
     pub fn state(&self) -> PeerState {
         let current = self.current();
+        catch_up::with_boot_blocking(&current);
+        catch_up::with_exit_blocking(&current);
+
         let state = current.lifecycle.state();
         if matches!(state, PeerState::Down(_)) {
             current.observe(Observation::State);
@@ -340,7 +347,9 @@ impl Peer {
     /// the node, the host is `nohost` until the node has started. For a distributed Erlang node,
     /// this is its name in the cluster.
     pub fn node(&self) -> String {
-        self.current().identity.node()
+        let current = self.current();
+        catch_up::with_boot_blocking(&current);
+        current.identity.node()
     }
 
     /// Returns the IP address at which the test and other nodes can reach this peer. This is
@@ -442,7 +451,9 @@ impl Peer {
     /// has reported its own id.
     #[doc(alias("id", "pid"))]
     pub fn os_pid(&self) -> Option<u32> {
-        address::local_pid(&self.current())
+        let current = self.current();
+        catch_up::with_boot_blocking(&current);
+        address::local_pid(&current)
     }
 
     /// Writes `bytes` to the standard input of the peer. Never waits for the peer to read them.
@@ -468,6 +479,11 @@ impl Peer {
 
     /// Returns what the peer and its children have printed so far, on standard output and standard
     /// error. The last element can be an incomplete line.
+    ///
+    /// The result has everything that was written before this call, so a test can assert that a
+    /// line is absent. For a peer with the option [`on`](StartOptions::on), that costs a round trip
+    /// to its host. The result lacks text that the program still holds in a buffer of its own, or
+    /// that a wrapper command such as `ssh` has not passed on yet.
     ///
     /// Once the peer is [`gone`](Self::gone), the output is complete. After a
     /// [`restart`](Self::restart), the output starts empty again; [`all_output`](Self::all_output)
@@ -512,6 +528,7 @@ impl Peer {
     pub fn output(&self) -> Vec<Line> {
         let current = self.current();
         current.observe(Observation::Output);
+        catch_up::with_output_blocking(&current);
         self.expect_complete_output(current.console.lines())
     }
 
@@ -537,6 +554,7 @@ impl Peer {
     pub fn all_output(&self) -> Vec<Line> {
         let current = self.current();
         current.observe(Observation::Output);
+        catch_up::with_output_blocking(&current);
         self.expect_complete_output(current.console.lines_of_all_processes())
     }
 
@@ -601,7 +619,7 @@ impl Peer {
     /// Returns the exit status of the process, even after [`stop`](Self::stop) or
     /// [`signal`](Self::signal). Returns `None` until the peer is down. If the peer was started
     /// through a wrapper command that keeps running, such as `ssh`, this is the exit status of the
-    /// wrapper.
+    /// wrapper. Like [`state`](Self::state), it knows of each exit before the call.
     ///
     /// To expect a crash, await [`gone`](Self::gone). Use this method to expect a failed stop, or
     /// for the exact status. Reading the exit status tells this library that the test expects the
@@ -618,6 +636,7 @@ impl Peer {
     #[doc(alias("status", "try_wait"))]
     pub fn exit_status(&self) -> Option<ExitStatus> {
         let current = self.current();
+        catch_up::with_exit_blocking(&current);
         if !current.lifecycle.is_down() {
             return None;
         }
@@ -672,9 +691,10 @@ impl Peer {
 
 impl fmt::Debug for Peer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let current = self.current();
         f.debug_struct("Peer")
-            .field("node", &self.node())
-            .field("state", &self.current().lifecycle.state())
+            .field("node", &current.identity.node())
+            .field("state", &current.lifecycle.state())
             .finish_non_exhaustive()
     }
 }

@@ -9,7 +9,6 @@ use peer_node::protocol::erlang::term_socket::TermSocket;
 use peer_node::protocol::erlang::wire::{
     OtpDecoder, OtpEncoder, OtpFraming, read_to_origin, substitute_oversized, write_to_peer,
 };
-use peer_node::protocol::link::reader::AsyncFdReader;
 use peer_node::protocol::wire::frame::FrameStream;
 use peer_node::protocol::wire::message::ToOrigin;
 use tokio::task::JoinHandle;
@@ -17,6 +16,7 @@ use tokio::task::JoinHandle;
 use super::{calls, distribution, io_server};
 use crate::calls::connection::{self, ConnectionContext, ConnectionEvent, FrameReader};
 use crate::link::handshake::NodeHello;
+use crate::link::streams::{StreamKind, StreamReader};
 use crate::link::tcp::ControlListener;
 use crate::options::Connection;
 use crate::state::erlang_peer::DistControlEnd;
@@ -76,27 +76,29 @@ pub(crate) fn attach(
         distribution::spawn_bridge(local_node, erlang_process, bridge_end, context.clone())?;
         rustix::io::ioctl_fionbio(&origin_end, true)?;
         peer.link.outbox.open(origin_end.try_clone()?)?;
-        tasks.push(spawn_frame_reader(context, origin_end, stream)?);
+        let reader = context.open_stream(StreamKind::Socket, origin_end)?;
+        tasks.push(spawn_frame_reader(context, reader, stream));
     } else if let Some(listener) = listener {
         tasks.push(io_thread::spawn(accept_and_read(context, listener, stream)));
     } else if let Some(stdout) = stdout {
         peer.link.outbox.open(stdin)?;
-        tasks.push(spawn_frame_reader(context, stdout, stream)?);
+        let reader = context.open_stream(StreamKind::Stdout, stdout)?;
+        tasks.push(spawn_frame_reader(context, reader, stream));
     }
     Ok(())
 }
 
 fn spawn_frame_reader(
     context: ConnectionContext,
-    input: OwnedFd,
+    reader: StreamReader,
     stream: FrameStream,
-) -> io::Result<JoinHandle<()>> {
+) -> JoinHandle<()> {
     let frame_reader = FrameReader {
-        reader: AsyncFdReader::new(input)?,
+        reader,
         stream,
         context,
     };
-    Ok(io_thread::spawn(frame_reader.run()))
+    io_thread::spawn(frame_reader.run())
 }
 
 /// Waits until the node connects over TCP, and then reads its frames.
@@ -128,11 +130,11 @@ async fn accept_and_read(
 async fn accept(
     context: &ConnectionContext,
     listener: ControlListener,
-) -> io::Result<AsyncFdReader> {
+) -> io::Result<StreamReader> {
     let peer = &context.peer;
     let (reader, writer) = listener.accept_process(peer.identity.os_pid()).await?;
     peer.link.outbox.open(writer)?;
-    Ok(reader)
+    Ok(peer.link.streams.add(StreamKind::Socket, reader))
 }
 
 /// Handles the messages that only Erlang nodes send, or that mean something else when an Erlang

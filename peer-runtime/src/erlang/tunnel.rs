@@ -14,13 +14,13 @@ use peer_base::util::timeouts::{Deadline, HALT_FLUSH_TIMEOUT};
 use peer_node::distribution::{LocalNodeHandle, PidOrName, Process};
 use peer_node::protocol::erlang::term_socket::TermSocket;
 use peer_node::protocol::erlang::tunnel;
-use peer_node::protocol::link::reader::AsyncFdReader;
 use peer_node::protocol::wire::frame::FrameStream;
 use peer_node::term::{Pid, Term};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::calls::connection::{ConnectionContext, FrameReader};
+use crate::link::streams::StreamKind;
 use crate::state::erlang_peer::DistControlEnd;
 use crate::state::incarnation::Incarnation;
 
@@ -55,7 +55,7 @@ pub(crate) fn attach(
     let (stop_reading_tx, stop_reading_rx) = watch::channel(false);
     let node_exited = std::mem::replace(&mut context.process_exited, stop_reading_rx);
     let frame_reader = FrameReader {
-        reader: AsyncFdReader::new(origin_reader)?,
+        reader: context.open_stream(StreamKind::Socket, origin_reader)?,
         stream: FrameStream::text_then_frames(peer.link.frame_limit),
         context,
     };

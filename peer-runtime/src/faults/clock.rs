@@ -26,6 +26,18 @@ impl ClockSkip {
     }
 }
 
+/// The test that awaits a run, as the thread that makes the steps sees it.
+pub trait RunningTest: Send + Sync {
+    /// Whether the peers have written output or messages since the last turn.
+    fn has_unseen_output(&self) -> bool;
+
+    /// Delivers that output, and blocks for at most `patience` while the test reacts to it.
+    fn give_turn(&self, patience: Duration);
+
+    /// Whether the test has dropped the future of the run during a turn.
+    fn has_dropped_run(&self) -> bool;
+}
+
 pub trait ClockDevice: Any + Send + Sync {
     /// Adds a fault. Errors name the `operation`.
     fn inject(&self, operation: &str, fault: ClockFault) -> Result<(), Error>;
@@ -38,6 +50,7 @@ pub trait ClockDevice: Any + Send + Sync {
         &self,
         clocks: Vec<Arc<dyn ClockDevice>>,
         skip: ClockSkip,
+        test: Arc<dyn RunningTest>,
     ) -> FaultFuture<'static, Result<(), Error>>;
 
     fn heal(&self) -> Result<(), Error>;

@@ -1,7 +1,7 @@
 //! The messages between an origin and its relay on another host. A single stream carries the
 //! requests, events and pipe data of all processes on that host.
 //!
-//! The origin gives each process, file and fetch a `number` that is unique on the connection. All
+//! The origin gives each process, file, fetch and query a `number` that is unique on the connection. All
 //! messages about it carry that number.
 
 use std::ffi::OsString;
@@ -11,6 +11,7 @@ use peer_base::diag::crash_report::CrashReport;
 use peer_keeper::wire::{ProcessEvent, ProcessRequest};
 use serde::{Deserialize, Serialize};
 
+use crate::process::client::RemoteProgress;
 use crate::util::files::{CopyOutcome, FetchedFile};
 
 /// The argument that makes a process a relay.
@@ -105,6 +106,8 @@ pub(crate) enum ToRelay {
         number: u64,
         request: ProcessRequest,
     },
+    /// Asks how far the process with the number `process` has come. Answered with `Progress`.
+    QueryProgress { number: u64, process: u64 },
 }
 
 /// A process to spawn on the host of the relay.
@@ -159,6 +162,11 @@ pub(crate) enum FromRelay {
     /// The kernel killed the process for lack of memory. Sent before its `Exited` event.
     OutOfMemory {
         number: u64,
+    },
+    /// The answer to `QueryProgress`.
+    Progress {
+        number: u64,
+        progress: RemoteProgress,
     },
 }
 

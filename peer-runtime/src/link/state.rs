@@ -1,5 +1,5 @@
 //! The state of a peer's control connection. A peer that is not a node has no control connection,
-//! and uses this state only for its standard input.
+//! and uses this state only for its standard input and its output.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -13,6 +13,7 @@ use super::handshake::NodeHello;
 use super::outbox::Outbox;
 use super::pending_calls::PendingCalls;
 use super::probe::LinkProbe;
+use super::streams::IncomingStreams;
 use crate::os;
 
 #[derive(Default)]
@@ -23,6 +24,7 @@ pub struct ControlLink {
     /// The node's first message, in which it describes itself.
     pub(crate) hello: OnceLock<NodeHello>,
     pub(crate) outbox: Outbox,
+    pub(crate) streams: IncomingStreams,
     pub(crate) calls: PendingCalls,
     /// The closures that were cast and have not ended, by their numbers.
     pub(crate) cast_closures: Mutex<BTreeMap<u64, CallName>>,

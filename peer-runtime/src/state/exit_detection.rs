@@ -15,6 +15,7 @@ use peer_base::util::timeouts::{CALL_TIMEOUT, CRASH_INSPECTION_TIMEOUT, Deadline
 use peer_keeper::wire::{CheckDepth, Condition};
 use peer_node::protocol::wire::message::{self, ToPeer};
 
+use super::catch_up;
 use super::incarnation::Incarnation;
 use crate::link::pending_calls::CallInFlight;
 use crate::options::Connection;
@@ -70,7 +71,7 @@ pub(crate) async fn wait_until_idle(peers: &[&Incarnation]) {
             wait_while_busy(peer, cpu_time + IDLE_WAIT_CPU_LIMIT, idle_deadline).await;
         }
         // Read what the process has printed meanwhile, which may announce its end.
-        io_thread::run(io_thread::read_pending_input()).await;
+        catch_up::with_arrived_input(&[peer]).await;
 
         let may_end = || !has_passed(exit_deadline) && has_announced_end(peer);
         // In a *reset*, a server such as PostgreSQL has lost a child, and has yet to show whether
@@ -114,7 +115,7 @@ pub(crate) async fn wait_for_detached_calls(peers: &[&Incarnation]) {
     for (peer, cpu_time_before) in cpu_times {
         wait_while_calls_run(peer, cpu_time_before, deadline).await;
         // Read the errors that the node has sent meanwhile.
-        io_thread::run(io_thread::read_pending_input()).await;
+        catch_up::with_arrived_input(&[peer]).await;
     }
 }
 
@@ -183,6 +184,7 @@ pub(crate) async fn examine(peer: &Incarnation, depth: CheckDepth) -> Condition 
         // thread that is inside a system call keeps a closed pipe open, possibly until the check
         // makes that thread stop.
         io_thread::read_pending_input().await;
+        peer.link.streams.handle_arrived().await;
         let condition = update_condition(peer, os_condition);
 
         // Restart the deadline when the process is first seen in a crash handler. An earlier sign

@@ -124,6 +124,8 @@ pub enum WarningMessage {
     },
     /// The origin could not find out whether a node was crashing, for the reason `why`.
     NotInspected { node: String, why: &'static str },
+    /// The test has read the output of a peer, and the newest part of it may be missing.
+    OutputNotRead { node: String, why: &'static str },
     /// A wait ended with an answer that may mean "not yet".
     UnclearAnswer { wait: String, answer: String },
 }
@@ -137,7 +139,9 @@ impl WarningMessage {
     /// The name of the node, if the warning is about a crash that the node may have had.
     pub(crate) fn crashed_node(&self) -> Option<&str> {
         match self {
-            Self::Killed { node, .. } | Self::NotInspected { node, .. } => Some(node),
+            Self::Killed { node, .. }
+            | Self::NotInspected { node, .. }
+            | Self::OutputNotRead { node, .. } => Some(node),
             _ => None,
         }
     }
@@ -393,6 +397,10 @@ impl fmt::Display for WarningMessage {
             Self::NotInspected { node, why } => write!(
                 f,
                 "`peer` could not check whether `{node}` was crashing: {why}"
+            ),
+            Self::OutputNotRead { node, why } => write!(
+                f,
+                "the test has read the output of `{node}`, which may lack the newest lines: {why}"
             ),
             Self::UnclearAnswer { wait, answer } => write!(f, "{wait} accepted {answer}"),
         }

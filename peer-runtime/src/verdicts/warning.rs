@@ -64,7 +64,8 @@ pub enum Warning {
     /// the processes outside its process group count. For such a program, only those count that
     /// cannot be killed.
     Leak,
-    /// This library could not find out whether a peer was already crashing when the test ended it.
+    /// This library could not find out whether a peer was already crashing when the test ended it,
+    /// or could not fetch its newest output when the test read that.
     Inspection,
     /// [`eventually`](crate::eventually) or [`Ready::Check`](crate::Ready::Check) accepted an
     /// answer that may mean "not yet", such as `Ok(None)`, or the answers of
@@ -150,7 +151,7 @@ impl Warning {
         match message {
             LateExit { .. } => Self::Exit,
             Killed { .. } => Self::Stop,
-            NotInspected { .. } => Self::Inspection,
+            NotInspected { .. } | OutputNotRead { .. } => Self::Inspection,
             UnclearAnswer { .. } => Self::Answer,
             UncheckedHistory { .. }
             | InHistory(_)

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use peer_node::diag::error::Error;
 use peer_report::facts::clock_fault::ClockFault;
-use peer_runtime::faults::clock::{ClockDevice, ClockSkip};
+use peer_runtime::faults::clock::{ClockDevice, ClockSkip, RunningTest};
 use peer_runtime::faults::disk::FaultFuture;
 
 use super::node_clock::{NodeClock, clock_error};
@@ -24,8 +24,9 @@ impl ClockDevice for NodeClock {
         &self,
         clocks: Vec<Arc<dyn ClockDevice>>,
         skip: ClockSkip,
+        test: Arc<dyn RunningTest>,
     ) -> FaultFuture<'static, Result<(), Error>> {
-        Box::pin(skip::skip_for_test(clocks, skip))
+        Box::pin(skip::skip_for_test(clocks, skip, test))
     }
 
     fn inject(&self, operation: &str, fault: ClockFault) -> Result<(), Error> {

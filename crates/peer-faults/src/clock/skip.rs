@@ -9,7 +9,7 @@ use peer_node::diag::error::{DetailedKind, Error};
 use peer_report::facts::clock_fault::{
     ClockFault, format_approximate_duration, format_exact_duration,
 };
-use peer_runtime::faults::clock::{ClockDevice, ClockSkip};
+use peer_runtime::faults::clock::{ClockDevice, ClockSkip, RunningTest};
 use peer_runtime::scope::{self, Scope};
 use peer_runtime::verdicts::fault_band::FaultBand;
 use peer_runtime::verdicts::owner::PeerEvent;
@@ -38,6 +38,7 @@ pub(crate) struct FinishedSkip {
 pub(super) async fn skip_for_test(
     clocks: Vec<Arc<dyn ClockDevice>>,
     skip: ClockSkip,
+    running_test: Arc<dyn RunningTest>,
 ) -> Result<(), Error> {
     let (mode, default_patience) = if skip.is_stepped {
         (SkipMode::Stepped, RUN_PATIENCE)
@@ -54,7 +55,7 @@ pub(super) async fn skip_for_test(
 
     // The tasks that the test has just spawned on this thread may make calls, which come first.
     tokio::task::yield_now().await;
-    skip_on_new_thread(clocks, request, skip.operation_name()).await?;
+    skip_on_new_thread(clocks, request, skip.operation_name(), Some(running_test)).await?;
     Ok(())
 }
 
@@ -68,21 +69,24 @@ pub(crate) async fn skip_as_fault(
         mode: SkipMode::Fault,
         patience: FAULT_PATIENCE,
     };
-    skip_on_new_thread(clocks, request, "skip").await
+    skip_on_new_thread(clocks, request, "skip", None).await
 }
 
 async fn skip_on_new_thread(
     clocks: Vec<Arc<dyn ClockDevice>>,
     request: SkipRequest,
     operation: &'static str,
+    running_test: Option<Arc<dyn RunningTest>>,
 ) -> Result<FinishedSkip, Error> {
     let test = scope::existing_scope();
     let (sender, result) = oneshot::channel();
     let run = move || {
         let nodes: Vec<_> = clocks.iter().map(|clock| NodeClock::of(&**clock)).collect();
-        let is_cancelled = || sender.is_closed();
-        let finished =
-            Skip::begin(&nodes, request, operation, &is_cancelled).perform(test.as_ref());
+        let running_test = running_test.as_deref();
+        let is_cancelled =
+            || sender.is_closed() || running_test.is_some_and(RunningTest::has_dropped_run);
+        let finished = Skip::begin(&nodes, request, operation, running_test, &is_cancelled)
+            .perform(test.as_ref());
         // The send fails if the caller has been dropped.
         let _ = sender.send(finished);
     };
@@ -103,6 +107,8 @@ struct Skip<'a> {
     text: String,
     band: FaultBand,
     networks: Vec<Arc<Network>>,
+    /// `None` for a skip of the nemesis.
+    running_test: Option<&'a dyn RunningTest>,
     is_cancelled: &'a dyn Fn() -> bool,
 }
 
@@ -111,6 +117,7 @@ impl<'a> Skip<'a> {
         nodes: &'a [&'a NodeClock],
         request: SkipRequest,
         operation: &'static str,
+        running_test: Option<&'a dyn RunningTest>,
         is_cancelled: &'a dyn Fn() -> bool,
     ) -> Self {
         let action = match request.mode {
@@ -138,6 +145,7 @@ impl<'a> Skip<'a> {
             text,
             band,
             networks,
+            running_test,
             is_cancelled,
         };
         skip.on_step(0, Duration::ZERO);
@@ -180,6 +188,17 @@ impl<'a> Skip<'a> {
 impl SkipOwner for Skip<'_> {
     fn is_cancelled(&self) -> bool {
         (self.is_cancelled)()
+    }
+
+    fn has_unseen_output(&self) -> bool {
+        self.running_test
+            .is_some_and(RunningTest::has_unseen_output)
+    }
+
+    fn give_turn(&self) {
+        if let Some(test) = self.running_test {
+            test.give_turn(self.request.patience);
+        }
     }
 
     fn has_delayed_frames(&self) -> Option<bool> {

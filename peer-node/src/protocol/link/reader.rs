@@ -4,6 +4,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 
 use peer_base::os;
+use peer_base::util::mutex::Mutex;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
@@ -11,6 +12,8 @@ use tokio::io::unix::AsyncFd;
 #[derive(Debug)]
 pub struct AsyncFdReader {
     fd: AsyncFd<OwnedFd>,
+    /// Locked during each read, so that a byte is always either counted here or in the kernel.
+    bytes_read: Mutex<u64>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -24,6 +27,7 @@ impl AsyncFdReader {
     pub fn new(fd: OwnedFd) -> io::Result<Self> {
         Ok(Self {
             fd: os::register_async_fd(fd, Interest::READABLE)?,
+            bytes_read: Mutex::new(0),
         })
     }
 
@@ -31,7 +35,7 @@ impl AsyncFdReader {
     pub async fn read(&self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
             let mut ready = self.fd.readable().await?;
-            let bytes_read = match ready.try_io(|fd| Ok(rustix::io::read(fd, &mut *buffer)?)) {
+            let bytes_read = match ready.try_io(|_| Ok(self.read_and_count(buffer)?)) {
                 Ok(Ok(bytes_read)) => bytes_read,
                 Ok(Err(error)) if error.kind() == io::ErrorKind::Interrupted => continue,
                 Ok(Err(error)) => return Err(error),
@@ -56,11 +60,31 @@ impl AsyncFdReader {
 
     /// Reads what has arrived, without waiting.
     pub fn try_read(&self, buffer: &mut [u8]) -> TryReadOutcome {
-        match rustix::io::retry_on_intr(|| rustix::io::read(&self.fd, &mut *buffer)) {
+        match rustix::io::retry_on_intr(|| self.read_and_count(buffer)) {
             Ok(0) => TryReadOutcome::End,
             Ok(bytes_read) => TryReadOutcome::Bytes(bytes_read),
             Err(rustix::io::Errno::AGAIN) => TryReadOutcome::WouldBlock,
             Err(_) => TryReadOutcome::End,
         }
+    }
+
+    fn read_and_count(&self, buffer: &mut [u8]) -> rustix::io::Result<usize> {
+        let mut bytes_read = self.bytes_read.lock();
+        let length = rustix::io::read(&self.fd, buffer)?;
+        *bytes_read += length as u64;
+        Ok(length)
+    }
+
+    /// The number of bytes that all reads have returned.
+    pub fn bytes_read(&self) -> u64 {
+        *self.bytes_read.lock()
+    }
+
+    /// The number of bytes that have been read, or that wait in the kernel. Any thread can ask.
+    pub fn arrived_bytes(&self) -> u64 {
+        let bytes_read = self.bytes_read.lock();
+        // Every pipe and socket supports this request.
+        let unread_bytes = rustix::io::ioctl_fionread(&self.fd).unwrap_or(0);
+        *bytes_read + unread_bytes
     }
 }

@@ -48,8 +48,8 @@ use crate::options::{EnvValue, Host};
 use crate::os::open_files;
 use crate::os::process_tag::ProcessTag;
 use crate::process::client::{
-    OutputPipes, ProcessKeeper, SpawnRequest, SpawnState, SpawnedProcess, StdinMode,
-    SupervisedProcess,
+    OutputPipes, ProcessKeeper, RemoteProgress, SpawnRequest, SpawnState, SpawnedProcess,
+    StdinMode, SupervisedProcess,
 };
 use crate::util::files::{self, CopiedFile, CopyOutcome, FetchedFile};
 
@@ -79,6 +79,7 @@ pub(crate) struct HostConnection {
     programs: CopiedPrograms,
     files: PendingFileWrites,
     pending_fetches: Mutex<HashMap<u64, oneshot::Sender<Vec<FetchedFile>>>>,
+    pending_queries: Mutex<HashMap<u64, oneshot::Sender<RemoteProgress>>>,
     next_number: AtomicU64,
     /// The processes on the host, keyed by number. `None` once the connection is lost.
     processes: Mutex<Option<HashMap<u64, HostProcessEntry>>>,
@@ -106,6 +107,7 @@ impl HostConnection {
             programs: CopiedPrograms::default(),
             files: PendingFileWrites::default(),
             pending_fetches: Mutex::default(),
+            pending_queries: Mutex::default(),
             next_number: AtomicU64::new(1),
             processes: Mutex::new(Some(HashMap::new())),
         });
@@ -139,6 +141,7 @@ impl HostConnection {
         self.multiplexer.close();
         self.files.fail_all();
         self.pending_fetches.lock().clear();
+        self.pending_queries.lock().clear();
         io_thread::abort(&sender_task.abort_handle());
 
         // The launcher's exit may explain a closed connection, so wait for it before the kill.
@@ -484,6 +487,11 @@ impl HostConnection {
                     let _ = answer.send(files); // The caller may have given up.
                 }
             }
+            FromRelay::Progress { number, progress } => {
+                if let Some(answer) = self.pending_queries.lock().remove(&number) {
+                    let _ = answer.send(progress); // The caller may have given up.
+                }
+            }
             FromRelay::Crashed { number, report } => {
                 if let Some(process) = self.running_process(number) {
                     process.record_relayed_crash(report);
@@ -570,6 +578,21 @@ impl ProcessKeeper for HostConnection {
 
     fn remote_address(&self) -> Option<HostAddress> {
         Some(self.address)
+    }
+
+    fn request_progress(&self, process: ProcessTag) -> Option<oneshot::Receiver<RemoteProgress>> {
+        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
+        let (progress_tx, progress_rx) = oneshot::channel();
+        self.pending_queries.lock().insert(number, progress_tx);
+
+        // Check this after the insertion. A later loss of the connection then drops the sender.
+        if self.is_lost() {
+            self.pending_queries.lock().remove(&number);
+            return None;
+        }
+        self.multiplexer
+            .send_control(ToRelay::QueryProgress { number, process });
+        Some(progress_rx)
     }
 
     fn is_local(&self) -> bool {

@@ -33,6 +33,7 @@ use crate::hosts::wire::{
 };
 use crate::link::outbox::Outbox;
 use crate::os;
+use crate::process::client::END_OF_STREAM;
 
 #[derive(Debug)]
 pub(super) struct ConnectionLost;
@@ -50,6 +51,8 @@ pub(super) struct PipeMultiplexer {
     pub(super) outbox: Outbox,
     /// For each pipe, the channel that receives its incoming data.
     sinks: Mutex<HashMap<PipeId, mpsc::UnboundedSender<Vec<u8>>>>,
+    /// For each outgoing pipe that has not ended, the descriptor from which its data is read.
+    sources: Mutex<HashMap<PipeId, Arc<AsyncFdReader>>>,
     /// The flow-control window of each pipe: how many more bytes may be sent. `None` once the
     /// connection is lost.
     windows: Mutex<Option<HashMap<PipeId, Arc<Semaphore>>>>,
@@ -61,6 +64,7 @@ impl PipeMultiplexer {
         Self {
             outbox: Outbox::default(),
             sinks: Mutex::default(),
+            sources: Mutex::default(),
             windows,
         }
     }
@@ -133,16 +137,31 @@ impl PipeMultiplexer {
         stop_rx: watch::Receiver<bool>,
     ) -> JoinHandle<()> {
         let window = self.open_window(pipe);
+        let reader = AsyncFdReader::new(fd).map(Arc::new);
+        if let Ok(reader) = &reader {
+            self.sources.lock().insert(pipe, Arc::clone(reader));
+        }
+
         let multiplexer = Arc::clone(self);
         io_thread::spawn(async move {
-            if let Ok(reader) = AsyncFdReader::new(fd) {
+            if let Ok(reader) = reader {
                 multiplexer
                     .send_outgoing(pipe, &reader, &window, stop_rx)
                     .await;
             }
             multiplexer.send_end_of_file(pipe);
             multiplexer.unregister_window(pipe);
+            multiplexer.sources.lock().remove(&pipe);
         })
+    }
+
+    /// Returns how many bytes have been written to the descriptor of an outgoing pipe, whether or
+    /// not they have been sent.
+    pub(super) fn written_position(&self, pipe: PipeId) -> u64 {
+        let sources = self.sources.lock();
+        sources
+            .get(&pipe)
+            .map_or(END_OF_STREAM, |reader| reader.arrived_bytes())
     }
 
     /// Sends `bytes` as the complete content of `pipe`. Several pipes can share one flow-control

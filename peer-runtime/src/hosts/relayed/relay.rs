@@ -37,7 +37,7 @@ use crate::options::EnvValue;
 use crate::os::loader::{self, LIBRARY_PATH, PORTABLE_SUFFIX};
 use crate::os::{self, secure_dir};
 use crate::process::client::{
-    self, OutputPipes, SpawnRequest, SpawnedProcess, StdinMode, SupervisedProcess,
+    self, OutputPipes, RemoteProgress, SpawnRequest, SpawnedProcess, StdinMode, SupervisedProcess,
 };
 use crate::resources;
 
@@ -232,6 +232,23 @@ impl Relay {
                 io_thread::spawn(Arc::clone(self).spawn_and_supervise(number, spawn));
             }
             ToRelay::Process { number, request } => self.handle_process_request(number, request),
+            ToRelay::QueryProgress { number, process } => {
+                let progress = self.progress_of(process);
+                self.multiplexer
+                    .send_control(FromRelay::Progress { number, progress });
+            }
+        }
+    }
+
+    fn progress_of(&self, number: u64) -> RemoteProgress {
+        let position_of = |pipe| self.multiplexer.written_position(PipeId { number, pipe });
+        let process = self.processes.lock().get(&number).cloned();
+
+        RemoteProgress {
+            console_position: position_of(RelayedPipe::Console),
+            stdout_position: position_of(RelayedPipe::Frames),
+            // The relay forgets a process that is gone.
+            is_exiting: process.is_none_or(|process| process.is_exiting()),
         }
     }
 

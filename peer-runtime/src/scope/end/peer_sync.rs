@@ -18,8 +18,8 @@ use peer_node::diag::panic::PanicRecord;
 use super::survivors;
 use crate::scope::current;
 use crate::scope::handle::Scope;
-use crate::state::exit_detection;
 use crate::state::incarnation::Incarnation;
+use crate::state::{catch_up, exit_detection};
 use crate::verdicts::unexpected_exit::UnexpectedExit;
 
 /// How long a failing test waits for peers that are exiting at the moment of the failure.
@@ -80,19 +80,22 @@ pub(super) fn wait_for_dying_peers(scope: &Scope) {
 /// Blocks until the I/O thread has read the pending output, and then for at most `limit` until
 /// those of `peers` that are exiting are gone. Does nothing without peers.
 fn drain_output_and_wait_for_exits(peers: impl Iterator<Item = Arc<Incarnation>>, limit: Duration) {
-    let mut peers = peers.peekable();
-    if peers.peek().is_none() {
+    let peers: Vec<_> = peers.collect();
+    if peers.is_empty() {
         return;
     }
     let exiting: Vec<_> = peers
+        .iter()
         .filter(|peer| exit_detection::check_for_exit(peer))
+        .cloned()
         .collect();
 
     // The task sends a message after each of its two steps. A send fails if the receiver has timed
     // out.
     let (step_sender, step_receiver) = mpsc::channel();
     io_thread::spawn(async move {
-        io_thread::read_pending_input().await;
+        let incarnations: Vec<_> = peers.iter().map(Arc::as_ref).collect();
+        catch_up::with_arrived_input(&incarnations).await;
         let _ = step_sender.send(());
 
         for peer in exiting {

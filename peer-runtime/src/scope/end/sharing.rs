@@ -11,14 +11,12 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use peer_base::util::io_thread;
-
 use super::survivors;
 use crate::options::Crashes;
 use crate::scope::current::root;
 use crate::scope::handle::Scope;
 use crate::scope::peers::Survivors;
-use crate::state::exit_detection;
+use crate::state::{catch_up, exit_detection};
 use crate::verdicts::incidents::OwnerHandover;
 use crate::verdicts::verdict::SharingTest;
 use crate::verdicts::warning::IncidentPolicy;
@@ -54,7 +52,7 @@ impl Scope {
         exit_detection::wait_for_destructors(&incarnations).await;
         exit_detection::wait_until_idle(&incarnations).await;
 
-        io_thread::run(io_thread::read_pending_input()).await;
+        catch_up::with_arrived_input(&incarnations).await;
         for peer in peers.iter().filter(|peer| exit_detection::is_dying(peer)) {
             peer.lifecycle.wait_gone().await;
         }
@@ -105,7 +103,9 @@ impl Scope {
         let others = self.other_scopes_with_survivors();
         if !others.is_empty() {
             // Their peers may have printed a report that has not been read yet.
-            io_thread::run(io_thread::read_pending_input()).await;
+            let survivors: Vec<_> = survivors::running_peers().collect();
+            let incarnations: Vec<_> = survivors.iter().map(Arc::as_ref).collect();
+            catch_up::with_arrived_input(&incarnations).await;
         }
         for other in &others {
             other.add_user_of_survivors(user, since, kind);

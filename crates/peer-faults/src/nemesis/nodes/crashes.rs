@@ -7,6 +7,7 @@ use peer_base::util::io_thread::{self, PendingFutures};
 use peer_runtime::control::peer::Peer;
 use peer_runtime::output::crashes::PrintedCrashKind;
 use peer_runtime::scope::Scope;
+use peer_runtime::state::catch_up;
 use peer_runtime::verdicts::incident::{Incident, JudgedIncident};
 use peer_runtime::verdicts::incidents::Incidents;
 use peer_runtime::verdicts::verdict::VerdictContext;
@@ -107,7 +108,7 @@ impl NodeWatch<'_> {
     async fn settled_failure(&self) -> Option<JudgedIncident> {
         let process = self.node.handle.current();
         process.lifecycle.wait_gone_if_exiting().await;
-        io_thread::run(io_thread::read_pending_input()).await;
+        catch_up::with_arrived_input(&[&process]).await;
         self.current_failure()
     }
 }
