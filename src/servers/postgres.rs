@@ -20,6 +20,7 @@ mod psql;
 mod reclaim;
 mod server;
 mod session;
+mod slow_step;
 mod statements;
 mod steps;
 mod templates;

@@ -16,6 +16,7 @@ mod healthy;
 mod lost;
 mod matrix;
 mod owners;
+mod plain_tests;
 mod scenario;
 mod scopes;
 mod servers;

@@ -2,6 +2,7 @@
 
 mod common;
 mod dependent;
+mod plain_tests;
 
 mod db {
     pub(crate) async fn migrate(url: &str) -> peer::Result {

@@ -4,3 +4,4 @@ pub(crate) mod cluster;
 pub mod secrets;
 pub(crate) mod shared_call;
 pub(crate) mod skip;
+pub(crate) mod slow_step;

@@ -185,11 +185,13 @@ fn finish_run(status: c_int) {
         close_groups();
     }
     let exits_with_failure = is_failure(status);
+    ended_tests::end_returned_tests(exits_with_failure);
 
     // A plain test is still running only if some thread has called `exit`.
     let unfinished_tests = std::mem::take(&mut *RUNNING_PLAIN_TESTS.lock());
     for test in &unfinished_tests {
         scope::wait_for_exiting_peers(test);
+        ended_tests::report_unfinished(test);
     }
 
     let mut remaining = scope::remaining_scopes();

@@ -10,7 +10,7 @@ mod bundle_facts;
 mod errors;
 mod evidence_collector;
 #[cfg(feature = "harness")]
-mod failure_dumps;
+pub(crate) mod failure_dumps;
 mod finished_unit;
 mod fixture_evidence;
 mod incidents;

@@ -11,7 +11,8 @@
 //! Libtest does not tell this library whether a test passed. A panic or a returned `Failure` is
 //! therefore reported immediately, while libtest still captures the output. For any other failure,
 //! the peers' output goes into that capture as it arrives (`report/output_forwarder.rs`). All other
-//! evidence waits for the exit of the process, and is kept if the run fails.
+//! evidence waits for the exit of the process, and is kept if the run fails. If the process runs
+//! only one test, its exit status is that test's result, so the test's peers wait for it, too.
 //!
 //! A linked peer outlives a plain test that has left a handle to it, for example in a static, and a
 //! line says so. The linked peer of a `#[peer_test]` always ends with its test.
@@ -19,7 +20,7 @@
 //! # What a report lacks
 //! - After a failure that is neither a panic nor a `Failure`, the capture may lack the peers' last
 //!   lines, which are in a file beside the bundles. In a process with one test, it also gets a
-//!   report and a bundle, usually without stacks.
+//!   report and a bundle, which lack the text of its error.
 //! - What the test prints in a `Drop` follows the report of its panic. Under nextest, so do its
 //!   warnings and the headline.
 //! - After a panic that the test's thread catches, the peers' output goes only to the bundle, until
@@ -28,8 +29,10 @@
 //!   if the failed test has a peer with the same label. The starting test takes all lines of that
 //!   server as its own. Other reports list the server even if their tests did not use it, and may
 //!   show its lines at 0 s.
+//! - A test that hangs gets no source location while its thread computes, until nextest ends it.
 //! - The report of a test that nextest terminates needs the feature `harness`.
 
+mod background_panics;
 pub(super) mod ended_tests;
 mod evidence;
 mod hang_watchdog;
@@ -45,7 +48,7 @@ use std::time::SystemTime;
 use peer_base::diag::location::Location;
 use peer_node::diag::failure::{self, Failure};
 use peer_node::diag::panic::{self, PanicOutput, PanicRecord};
-use peer_report::problem::{PanicProblem, Problem};
+use peer_report::problem::{BackgroundPanic, PanicProblem, PanicSource};
 use peer_runtime::process::client;
 use peer_runtime::scope::{self, Scope, TestThreadHooks};
 use peer_runtime::state::thread_loan::ThreadLoan;
@@ -153,7 +156,8 @@ fn begin_plain_test() -> Option<Scope> {
         thread.test.get_or_init(|| {
             let name = test_name?;
             install_handlers();
-            Some(PlainTest::begin(name, thread.started_at))
+            let own_thread = *thread.own_thread.get()?;
+            Some(PlainTest::begin(name, own_thread, thread.started_at))
         });
     }
 
@@ -181,7 +185,7 @@ fn find_top_level_thread() -> Option<Arc<TopLevelThread>> {
     };
 
     // Reading the name would fail on an exiting thread, but such a thread has returned above.
-    this_thread.record_name();
+    this_thread.record_identity();
     Some(this_thread)
 }
 
@@ -336,14 +340,20 @@ fn flush_output() {
 /// Handles a panic. Always returns false, so that the previous panic hook prints the panic and
 /// libtest captures that output.
 fn on_panic(record: &PanicRecord) -> bool {
-    let problem = Problem::Panicked(PanicProblem {
-        message: record.message.clone(),
-        at: Some(SystemTime::now()),
-        location: Location::parse(&record.location),
-        number: None,
-        backtrace: None,
+    let reported = with_current_test(|test, thread| {
+        let background = panic_source(thread).map(|source| BackgroundPanic {
+            source,
+            followed_by: None,
+        });
+        test.handle_panic(PanicProblem {
+            message: record.message.clone(),
+            at: Some(SystemTime::now()),
+            location: Location::parse(&record.location),
+            number: None,
+            backtrace: None,
+            background: background.map(Box::new),
+        });
     });
-    let reported = with_current_test(|test, thread| test.report_panic(problem, thread));
     let is_plain_test = reported.is_some();
 
     // Record the failure only for a plain test, which may have no scope yet. A `#[peer_test]`
@@ -359,6 +369,18 @@ fn on_panic(record: &PanicRecord) -> bool {
         report::print_captured(&crash.to_string());
     }
     false
+}
+
+/// Returns the part of its test that the calling thread is running, or `None` for the test's own
+/// code.
+fn panic_source(thread: TestThread) -> Option<PanicSource> {
+    match thread {
+        TestThread::Descendant => {
+            let name = std::thread::current().name().map(str::to_owned);
+            Some(PanicSource::Thread { name })
+        }
+        TestThread::TopLevel => libtest_thread::is_polling_task().then_some(PanicSource::Task),
+    }
 }
 
 /// Called when a `Failure` is formatted with `Debug`. Returns the report to print after it, if that

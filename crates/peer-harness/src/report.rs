@@ -42,7 +42,8 @@ pub(crate) use live_output::{flush as flush_live, sink as live_sink};
 pub(crate) use notes::render_note;
 pub(crate) use output_forwarder::OutputForwarder;
 pub(crate) use plain_test::{
-    PlainTestReport, print_all_postponed, print_captured, print_muted, print_postponed, save_output,
+    PlainTestReport, print_all_postponed, print_captured, print_muted, print_postponed,
+    print_slow_test, print_wait, save_dumps, save_output,
 };
 #[cfg(feature = "harness")]
 pub(crate) use reporter::{print_test_list, print_to_stdout, start_reporter};

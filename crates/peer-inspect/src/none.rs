@@ -143,6 +143,11 @@ impl OwnThread {
     pub fn trace(self) -> Option<UserTrace> {
         None
     }
+
+    /// Returns `None`, because the source location is unknown.
+    pub fn trace_wait(self) -> Option<UserTrace> {
+        None
+    }
 }
 
 /// A stand-in for the monitor that watches a test's connections to its nodes.

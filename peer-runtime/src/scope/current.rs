@@ -370,11 +370,35 @@ pub fn allow(kind: Warning) {
 /// Libtest does not reveal the result of a plain `#[test]`. In a process with several tests, such a
 /// test counts as passed unless it panics or returns the error of a `peer::Result`. If one of a
 /// test's peers outlives it, the cleanups wait until the executable exits, and get the result of
-/// that executable.
+/// that executable. For a cleanup that must not follow a hidden failure, see [`at_result`].
 pub fn at_end(cleanup: impl FnOnce(bool) + Send + 'static) {
     let scope = scope();
     scope.0.loans.add(current_loan());
     scope.at_end(cleanup);
+}
+
+/// Like [`at_end`], for a cleanup that destroys the evidence of a failure, such as a test's
+/// database.
+///
+/// Needs the feature `test`.
+///
+/// The two differ only for a plain `#[test]` whose result libtest hides: one that shows no sign of
+/// failure in a process with several tests. Then `cleanup` waits until the executable exits, and
+/// gets `true` only if no test has failed. If one has, the test's
+/// [dumps](crate::dump_on_failure) are saved first. At most 32 tests wait in this way, and later
+/// ones count as passed. Use `at_end` to release anything that another test may wait for.
+///
+/// ```
+/// let table = peer::random_name("orders");
+/// peer::at_result(move |has_passed| {
+///     if has_passed {
+///         println!("dropping {table}");
+///     }
+/// });
+/// ```
+pub fn at_result(cleanup: impl FnOnce(bool) + Send + 'static) {
+    let scope = scope();
+    scope.at_result(cleanup);
 }
 
 /// Returns the name of the calling test, as its runner prints it. Use it to name what a helper

@@ -71,7 +71,7 @@ pub fn postgres() -> Postgres {
 ///
 /// | a database of | is dropped |
 /// |---|---|
-/// | a test that has passed | at once |
+/// | a test that has passed | at once; that of a plain test [may wait](crate::at_result) for the result of its executable |
 /// | the run, such as a template | when the run ends |
 /// | a test that has failed | by the next run of the same machine, user and target directory, or by any run after a week |
 /// | a killed test or run | by the next run |
@@ -136,6 +136,7 @@ impl Postgres {
     /// they may take ten minutes, which do not count for the `timetrap` of a test. An error or a
     /// panic fails all tests that need them. If the first test is killed, another begins again on a
     /// new database. The run's server logs nothing about a template, so return the tool's error.
+    /// After 10 s, which `PEER_TIMETRAP_FACTOR` multiplies, a note says where the tool waits.
     ///
     /// # Which tests share the result
     /// | the tool | runs once for |
@@ -302,7 +303,8 @@ impl Postgres {
     /// Its initial files and the migrations survive every power loss.
     ///
     /// A failed test gets a [dump](Database#after-a-failure) if the server is still running, and is
-    /// in no test network. A plain test must panic or return `peer::Result` for that.
+    /// in no test network. In a process with several tests, a plain test must panic or return
+    /// `peer::Result` for that.
     ///
     /// # Errors
     /// The same as for [`database`](Self::database).

@@ -117,7 +117,7 @@ impl Database {
     async fn create_on_server(&self, is_dumped: Arc<AtomicBool>) -> Result<(), Error> {
         // This comes first, because the test may end while the server creates the database.
         let last = self.clone();
-        crate::at_end(move |has_passed| last.end(has_passed, is_dumped.load(Ordering::Relaxed)));
+        crate::at_result(move |has_passed| last.end(has_passed, is_dumped.load(Ordering::Relaxed)));
 
         let Source {
             template, options, ..

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::initdb::Data;
 use super::process::Config;
+use super::psql::Client;
 use super::server::Server;
 use super::steps::{self, Plan, SharedStep, Sharing, Step};
 use super::tool::Attempt;
@@ -48,7 +49,11 @@ async fn data_for(config: &Config, plan: &Plan) -> Result<Data> {
     let mut sharing = Sharing {
         socket_directory: PathBuf::new(),
         key: name::hash(config),
-        is_existing: false,
+        client: Client {
+            program: config.installation.directory.join("psql"),
+            version: config.installation.version,
+            is_existing: false,
+        },
     };
     if plan.shares_a_tool() {
         sharing.socket_directory = socket_directory().await?;

@@ -17,13 +17,32 @@ pub(super) const LIMIT: Duration = Duration::from_secs(600);
 
 /// The way to one database of a server.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Psql {
+pub(in crate::servers) struct Psql {
     pub(super) program: PathBuf,
     pub(super) url: Url,
     /// The major version of the server.
     pub(super) version: u32,
     /// Whether the server is the user's, and outlives the run.
     pub(super) is_existing: bool,
+}
+
+/// A [`Psql`] whose database is not known yet.
+#[derive(Clone)]
+pub(in crate::servers) struct Client {
+    pub(super) program: PathBuf,
+    pub(super) version: u32,
+    pub(super) is_existing: bool,
+}
+
+impl Client {
+    pub(super) fn connected_to(self, url: Url) -> Psql {
+        Psql {
+            program: self.program,
+            url,
+            version: self.version,
+            is_existing: self.is_existing,
+        }
+    }
 }
 
 impl Psql {

@@ -6,9 +6,9 @@ use std::sync::Once;
 use serde::{Deserialize, Serialize};
 
 use super::name::hash;
-use super::plain;
-use super::psql::Psql;
+use super::psql::{Client, Psql};
 use super::tool::{Attempt, Offer, Tool, ask_for_run};
+use super::{plain, slow_step};
 use crate::Scope;
 use crate::servers::blocking::unblocked;
 use crate::servers::error::{ErrorKind, Result, print_note};
@@ -95,7 +95,7 @@ pub(super) struct Sharing {
     pub(super) socket_directory: PathBuf,
     /// A hash of all that tells two templates with equal steps apart.
     pub(super) key: u64,
-    pub(super) is_existing: bool,
+    pub(super) client: Client,
 }
 
 impl Sharing {
@@ -127,7 +127,7 @@ impl Sharing {
                 Step::Tool(tool) => {
                     let name = hash((self.key, &identities, index, attempt));
                     let socket = self.socket_directory.join(format!("{name:016x}"));
-                    offers.extend(Offer::make(&socket, tool, self.is_existing)?);
+                    offers.extend(Offer::make(&socket, tool, self.client.clone())?);
                     SharedStep::Tool { socket }
                 }
             });
@@ -146,16 +146,29 @@ impl Step {
 
     fn run(&self, database: &Psql) -> Result {
         match self {
-            Self::Migrations(paths) => plain::migrate(database, paths).map(drop),
-            Self::Fixtures(paths) => plain::load_fixtures(database, paths),
+            Self::Migrations(paths) => migrate(database, paths).map(drop),
+            Self::Fixtures(paths) => load_fixtures(database, paths),
             Self::Tool(tool) => {
                 if tool.identity.is_none() {
                     note_captures(tool);
                 }
-                tool.run(&database.url, database.is_existing)
+                tool.run(database)
             }
         }
     }
+}
+
+fn migrate(database: &Psql, paths: &[PathBuf]) -> Result<Applied> {
+    let migrated = slow_step::watch("a migration", database, || plain::migrate(database, paths))?;
+    Ok(Applied {
+        lacks_versions: !migrated.has_version_table,
+    })
+}
+
+fn load_fixtures(database: &Psql, paths: &[PathBuf]) -> Result {
+    slow_step::watch("a fixture", database, || {
+        plain::load_fixtures(database, paths)
+    })
 }
 
 fn note_captures(tool: &Tool) {
@@ -182,9 +195,9 @@ pub(super) async fn apply(steps: Vec<SharedStep>, database: Psql) -> Result<Atte
         for step in steps {
             match step {
                 SharedStep::Migrations(paths) => {
-                    lacks_versions = !plain::migrate(&database, &paths)?.has_version_table;
+                    lacks_versions = migrate(&database, &paths)?.lacks_versions;
                 }
-                SharedStep::Fixtures(paths) => plain::load_fixtures(&database, &paths)?,
+                SharedStep::Fixtures(paths) => load_fixtures(&database, &paths)?,
                 SharedStep::Tool { socket } => {
                     if let Attempt::Abandoned = ask_for_run(&socket, &database.url)? {
                         return Ok(Attempt::Abandoned);

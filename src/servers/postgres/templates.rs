@@ -4,6 +4,7 @@ use super::admin::Admin;
 use super::database::{Database, Source, Template};
 use super::locale::{self, Locale};
 use super::name::hash;
+use super::psql::Client;
 use super::steps::{self, Plan, SharedStep, Sharing, Step};
 use super::tool::Attempt;
 use crate::servers::error::{ErrorKind, Result, WithKind, print_note};
@@ -29,7 +30,11 @@ pub(super) async fn database(server: Admin, locale: Locale, steps: Vec<Step>) ->
     let sharing = Sharing {
         socket_directory: server.socket_directory.clone().unwrap_or_default(),
         key: hash(locale),
-        is_existing,
+        client: Client {
+            program: server.psql.program.clone(),
+            version: server.psql.version,
+            is_existing,
+        },
     };
     for (steps, kind) in plan.stages() {
         let make = |steps| template(server.clone(), source.clone(), steps);

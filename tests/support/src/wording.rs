@@ -21,3 +21,6 @@ pub const KILLED_BY_STOP: &str = ": killed";
 
 /// Marks the warning about a process that a peer has left behind.
 pub const LEAKED: &str = "leaked";
+
+/// Marks the note about a plain test or a migration that takes long.
+pub const STILL_RUNNING: &str = "is still running after";

@@ -98,11 +98,11 @@ pub(super) fn create() -> io::Result<PathBuf> {
 }
 
 /// Writes a file of this process that belongs to no bundle into the directory of the run.
-pub(crate) fn save_run_file(suffix: &str, text: &str) -> io::Result<PathBuf> {
+pub(crate) fn save_run_file(suffix: &str, content: &[u8]) -> io::Result<PathBuf> {
     let executable = name::from_program_path(&name::own_executable_path());
     let pid = std::process::id();
     let file = create()?.join(format!("{executable}-{pid}-{suffix}"));
-    fs::write(&file, text)?;
+    fs::write(&file, content)?;
     Ok(file)
 }
 

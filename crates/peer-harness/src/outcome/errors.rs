@@ -114,7 +114,7 @@ pub(crate) fn move_panic_into_problem(
             };
             panic.backtrace = match frames {
                 Some(frames) if backtrace == PanicBacktrace::Resolve => {
-                    frames.format_if_requested()
+                    frames.format_if_requested().map(Box::from)
                 }
                 _ => None,
             };

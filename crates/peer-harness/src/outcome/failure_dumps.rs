@@ -7,11 +7,11 @@ use peer_base::util::timeouts::Deadline;
 use peer_runtime::scope::{FailureDump, Scope};
 
 /// After this time, no further dump begins.
-const DUMP_TIME_BUDGET: Duration = Duration::from_secs(10);
+pub(crate) const DUMP_TIME_BUDGET: Duration = Duration::from_secs(10);
 
 /// Attaches the dumps of a failed test and of its groups to `scope`, and returns those that have
 /// succeeded.
-pub(super) fn create_and_attach(scope: &Scope) -> Vec<FailureDump> {
+pub(crate) fn create_and_attach(scope: &Scope) -> Vec<FailureDump> {
     let deadline = Deadline::after(DUMP_TIME_BUDGET);
     let mut attached = Vec::new();
 

@@ -184,13 +184,6 @@ impl PeerSnapshots {
         peers
     }
 
-    /// Takes the snapshots from before the returning test dropped its guards, if it had any.
-    pub(crate) fn take_from_before_teardown(scope: &Scope) -> Option<Self> {
-        let view = scope.take_snapshot_before_teardown()?;
-        let before_drop = view.downcast_ref::<SnapshotsBeforeDrop>()?;
-        Some(before_drop.peers.clone())
-    }
-
     /// Takes a snapshot, and inspects the peers: their processes, stacks, tasks and panics.
     fn capture_for_failure(scope: &Scope, failure: InspectedFailure) -> Self {
         let readings = KernelReadings::read(scope);

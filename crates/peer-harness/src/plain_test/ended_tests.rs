@@ -6,9 +6,11 @@
 //!
 //! If the run fails, plain tests keep their directories. For those that seem to have passed, the
 //! limit is 256 MiB in total, and nothing is kept on other hosts. A test that has passed after a
-//! panic, as with `#[should_panic]`, then leaves a bundle, too.
+//! panic, as with `#[should_panic]`, then leaves a bundle, too. The first 32 tests that seem to have
+//! passed and have a database, or another cleanup of `peer::at_result`, keep that as well.
 
 use std::path::{Path, PathBuf};
+use std::thread;
 
 use peer_base::util::mutex::Mutex;
 use peer_report::facts::line::Line;
@@ -16,7 +18,8 @@ use peer_report::problem::Problem;
 use peer_runtime::resources::is_link_to_moved_dir;
 use peer_runtime::scope::{CleanupVerdict, OutputCollection, Scope};
 
-use super::evidence;
+use super::{background_panics, evidence};
+use crate::context::rerun::{self, IgnoreStatus};
 use crate::context::runner;
 use crate::event::RunNote;
 use crate::outcome::known_messages::LoggedShapes;
@@ -32,8 +35,18 @@ const MAX_UNDECIDED_BYTES: u64 = 256 << 20;
 /// How many of the last lines of such a test's peers are kept.
 const MAX_UNDECIDED_LINES: usize = 100;
 
-const FULL_REPORT_HINT: &str =
-    "a test gets a full report only if it panics, returns `peer::Result`, or is a `#[peer_test]`";
+/// How many such tests can put off their cleanups of `peer::at_result` until the process exits. An
+/// empty database of PostgreSQL has about 8 MB.
+const MAX_AWAITING_RESULT: usize = 32;
+
+/// Stands for the error of a test that has a crash, and that may or may not have returned one.
+const POSSIBLE_ERROR: &str = "see libtest's output for its result; the crash fails the run anyway";
+
+/// Ends a test. The argument says whether it has failed.
+type EndTest = Box<dyn FnOnce(bool) + Send>;
+
+/// The only test of this process, from its return until the exit status shows its result.
+static RETURNED_TESTS: Mutex<Vec<EndTest>> = Mutex::new(Vec::new());
 
 pub(super) struct EndedTest {
     pub(super) scope: Scope,
@@ -68,6 +81,8 @@ struct UndecidedTests {
     tests: Vec<EndedTest>,
     /// The total size of the directories that count towards [`MAX_UNDECIDED_BYTES`].
     directory_bytes: u64,
+    /// The scopes of the tests that count towards [`MAX_AWAITING_RESULT`].
+    awaiting_result: Vec<Scope>,
     /// The name and the last output of each test that has had peers and gets no report.
     outputs: Vec<(String, Vec<Line>)>,
     /// Whether a test that gets no report has used shared servers.
@@ -79,10 +94,39 @@ struct UndecidedTests {
 static UNDECIDED_TESTS: Mutex<UndecidedTests> = Mutex::new(UndecidedTests {
     tests: Vec::new(),
     directory_bytes: 0,
+    awaiting_result: Vec::new(),
     outputs: Vec::new(),
     has_shared_output: false,
     logged_shapes: LoggedShapes::NONE,
 });
+
+/// Makes [`end_returned_tests`] call `end`.
+pub(super) fn end_at_exit(end: impl FnOnce(bool) + Send + 'static) {
+    RETURNED_TESTS.lock().push(Box::new(end));
+}
+
+/// Ends the test that has waited for the exit status, if there is one.
+pub(crate) fn end_returned_tests(has_failed: bool) {
+    let returned = std::mem::take(&mut *RETURNED_TESTS.lock());
+    for end in returned {
+        end(has_failed);
+    }
+}
+
+/// Reports a test that is still running at the exit, if one of its threads has panicked. The panic
+/// hook of a server in this process may have called `exit`.
+pub(crate) fn report_unfinished(scope: &Scope) {
+    let Some(panic) = background_panics::take(scope) else {
+        return;
+    };
+
+    let outcome = evidence::capture(scope, Some(Problem::Panicked(panic)));
+    if evidence::is_worth_a_report(scope, &outcome) {
+        let report = PlainTestReport::new(scope.name(), evidence::diagnose(scope, outcome));
+        report.print();
+        report.confirm();
+    }
+}
 
 /// Stores a finished test. Keeps only the evidence that may be needed when its result is decided at
 /// process exit.
@@ -92,6 +136,9 @@ pub(super) fn add(mut test: EndedTest) {
     if !seems_failed {
         let logged_shapes = std::mem::take(&mut test.logged_shapes);
         UNDECIDED_TESTS.lock().logged_shapes.add(logged_shapes);
+    }
+    // The report of a crash may explain a warning, such as that about a panic.
+    if !seems_failed && test.crash.is_none() {
         test.warnings_if_failed.clear();
         print_warnings(&scope, std::mem::take(&mut test.warnings_if_passed));
     }
@@ -130,20 +177,26 @@ pub(super) fn add(mut test: EndedTest) {
     scope.forget_peers();
 }
 
-/// Runs the cleanups of a test that shows no sign of failure. Keeps its directory until the process
-/// exits, if there is room for it.
+/// Runs the cleanups of a test that shows no sign of failure. Keeps its directory and the cleanups
+/// of `peer::at_result` until the process exits, if there is room for them.
 fn add_seemingly_passed(test: EndedTest) {
     let scope = &test.scope;
     if used_fixtures::has_any(scope) {
         UNDECIDED_TESTS.lock().has_shared_output = true;
     }
-    run_cleanups(scope, CleanupVerdict::Passed);
+    if let Err(error) = scope.run_cleanups_before_result() {
+        report::print_cleanup_result(scope.name(), Err(error));
+    }
 
-    let keeps_directory = match scope.directory() {
-        Some(directory) if !scope.has_other_hosts() => try_reserve_space(&directory),
-        _ => false,
-    };
-    if keeps_directory {
+    let directory = scope.directory();
+    let fits = !scope.has_other_hosts() && directory.as_deref().is_none_or(try_reserve_space);
+    let awaits_result = fits && scope.awaits_result() && try_await_result(scope);
+    if !awaits_result {
+        run_cleanups(scope, CleanupVerdict::Passed);
+    }
+
+    let keeps_directory = fits && directory.is_some();
+    if keeps_directory || awaits_result {
         UNDECIDED_TESTS.lock().tests.push(test);
     } else {
         report::print_cleanup_result(
@@ -151,6 +204,28 @@ fn add_seemingly_passed(test: EndedTest) {
             scope.clean_up_unless_needed(CleanupVerdict::Passed),
         );
     }
+}
+
+/// Adds `scope` to those that await the result, unless that would exceed [`MAX_AWAITING_RESULT`].
+/// Returns whether there was room.
+fn try_await_result(scope: &Scope) -> bool {
+    let awaiting = &mut UNDECIDED_TESTS.lock().awaiting_result;
+    let fits = awaiting.len() < MAX_AWAITING_RESULT;
+    if fits {
+        awaiting.push(scope.clone());
+    }
+    fits
+}
+
+/// Runs the cleanups of several tests at the same time, as they would have run after these tests.
+fn run_cleanups_together(scopes: &[Scope], verdict: CleanupVerdict) {
+    thread::scope(|threads| {
+        for scope in scopes {
+            // Without a thread, the cleanups run later, with the removal of the test's directory.
+            let _ =
+                thread::Builder::new().spawn_scoped(threads, move || run_cleanups(scope, verdict));
+        }
+    });
 }
 
 fn run_cleanups(scope: &Scope, verdict: CleanupVerdict) {
@@ -217,6 +292,14 @@ pub(crate) fn any_has_crash() -> bool {
 pub(crate) fn report_and_clean_up_all(run: RunResult) {
     report::print_all_postponed();
 
+    let awaiting_result = std::mem::take(&mut UNDECIDED_TESTS.lock().awaiting_result);
+    let mut dumps = Vec::new();
+    if run.has_failed_test {
+        dumps = report::save_dumps(&awaiting_result);
+    }
+    let verdict = CleanupVerdict::passed_if(!run.has_failed_test);
+    run_cleanups_together(&awaiting_result, verdict);
+
     let tests = std::mem::take(&mut UNDECIDED_TESTS.lock().tests);
     let mut kept_directories = Vec::new();
     for test in tests {
@@ -226,7 +309,7 @@ pub(crate) fn report_and_clean_up_all(run: RunResult) {
     }
 
     if run.has_failed_test {
-        save_unreported_output();
+        save_unreported_output(&dumps);
     }
     // In a failed run, any of the tests may be the one that has failed. The portable back end does
     // not learn the exit status.
@@ -240,13 +323,14 @@ pub(crate) fn report_and_clean_up_all(run: RunResult) {
 }
 
 /// Saves the last output of the peers of the tests without a report, and says where it is. One of
-/// these tests may be the one that has failed.
-fn save_unreported_output() {
+/// these tests may be the one that has failed. `dumps` are the files that they have left.
+fn save_unreported_output(dumps: &[PathBuf]) {
     let mut outputs = std::mem::take(&mut UNDECIDED_TESTS.lock().outputs);
-    if UNDECIDED_TESTS.lock().has_shared_output {
+    let has_shared_output = UNDECIDED_TESTS.lock().has_shared_output;
+    if has_shared_output {
         outputs.extend(used_fixtures::function_outputs());
     }
-    if outputs.is_empty() {
+    if outputs.is_empty() && !has_shared_output && dumps.is_empty() {
         return;
     }
 
@@ -258,12 +342,19 @@ fn save_unreported_output() {
         }
     }
 
-    let mut note = FULL_REPORT_HINT.to_owned();
+    let rerun = rerun::command_or_executable("NAME", IgnoreStatus::of_plain_test());
+    let mut note = format!(
+        "if a failed test has no report, run it alone with `{rerun}`, or make it return \
+         `peer::Result` or use `#[peer_test]`"
+    );
     if let Some(file) = report::save_output(&content) {
         note += &format!(
             "; the last output of the other tests' peers is in {}",
             file.display()
         );
+        if !dumps.is_empty() {
+            note += " and their dumps are beside that file";
+        }
     }
     report::print_note("", &RunNote::Problem(note));
 }
@@ -291,6 +382,10 @@ impl EndedTest {
     /// directory that the test keeps in a failed run, unless a report names it.
     fn report_and_clean_up(mut self, run: RunResult) -> Option<PathBuf> {
         let scope = self.scope.clone();
+        if run.has_failed_test && !self.seems_failed() {
+            self.diagnose_crash_as_cause();
+        }
+
         let has_failed = self.counts_as_failed(run);
         let lines = if has_failed {
             &mut self.warnings_if_failed
@@ -323,6 +418,25 @@ impl EndedTest {
         None
     }
 
+    /// If the test has a crash, it is probably the one that has failed, with an error that libtest
+    /// hides. So it gets the report that it would have got after a panic, provided that this report
+    /// begins with the crash.
+    fn diagnose_crash_as_cause(&mut self) {
+        if !matches!(
+            self.crash,
+            Some(Problem::UnnoticedCrash(_) | Problem::Crashed(_))
+        ) {
+            return;
+        }
+
+        let scope = &self.scope;
+        let failed =
+            evidence::with_late_problem(scope, &self.outcome, Problem::error(POSSIBLE_ERROR));
+        if evidence::is_caused_by_exit(&evidence::preview(scope, &failed)) {
+            self.outcome = evidence::diagnose(scope, failed);
+        }
+    }
+
     fn counts_as_failed(&self, run: RunResult) -> bool {
         // The only test of a failed run must have failed, even without a sign of it. But if it has
         // a crash, it is reported for that crash, which explains more than an unknown error.
@@ -345,25 +459,17 @@ impl EndedTest {
     /// the failure to the index of the run.
     fn report(mut self, run: RunResult) {
         let has_failed = self.counts_as_failed(run);
-        // Without a sign of the failure, a report can show the peers, but not the test's error.
-        let needs_generic_report =
-            !self.seems_failed() && evidence::is_worth_a_report(&self.scope, &self.outcome);
         let scope = &self.scope;
         let mut outcome = self.outcome;
 
         match self.crash {
             Some(crash) if has_failed => print_crash_of_failed_test(scope, &outcome, crash),
             Some(crash) => {
-                outcome = evidence::diagnose_late_problem(scope, outcome, crash);
+                let crashed = evidence::with_late_problem(scope, &outcome, crash);
+                outcome = evidence::diagnose(scope, crashed);
                 for evidence in self.fixture_evidence {
                     evidence.add_to(&mut outcome.attempt);
                 }
-            }
-            None if needs_generic_report => {
-                let error = Problem::error(format!(
-                    "see libtest's output for the reason\n\n{FULL_REPORT_HINT}"
-                ));
-                outcome = evidence::diagnose_late_problem(scope, outcome, error);
             }
             None => {}
         }

@@ -2,6 +2,7 @@
 //! is taken when the test fails. The diagnosis follows when the failure is reported.
 
 use peer_base::util::io_thread;
+use peer_report::cause::first_cause::{Finding, FirstCause};
 use peer_report::problem::Problem;
 use peer_runtime::scope::{self, Scope};
 
@@ -52,6 +53,26 @@ pub(super) fn diagnose(scope: &Scope, mut outcome: AttemptOutcome) -> AttemptOut
     // These comments say how `ptrace` may have changed the behaviour of a peer.
     outcome.add_tracing_comments();
 
+    find_cause(scope, &mut outcome);
+
+    // The test's own comments come before those that the steps above have added.
+    outcome.attempt.comments.splice(0..0, scope.take_comments());
+    nemesis::add_evidence(&mut outcome, scope);
+    outcome
+}
+
+/// Returns a copy of a captured `outcome` with the evidence for its cause. Unlike [`diagnose`], this
+/// makes no dump and uses up nothing that a later report needs.
+pub(super) fn preview(scope: &Scope, outcome: &AttemptOutcome) -> AttemptOutcome {
+    let attempt = &outcome.attempt;
+    let mut copy =
+        AttemptOutcome::new(attempt.problem.clone(), attempt.took, outcome.peers.clone());
+    copy.failed_at = outcome.failed_at;
+    find_cause(scope, &mut copy);
+    copy
+}
+
+fn find_cause(scope: &Scope, outcome: &mut AttemptOutcome) {
     // The search for the cause reads backtraces in the output of the test's own peers.
     outcome.attempt.output = scope.output_so_far();
     outcome.attempt.drop_repeated_output();
@@ -64,23 +85,36 @@ pub(super) fn diagnose(scope: &Scope, mut outcome: AttemptOutcome) -> AttemptOut
     // The facts about the nodes need the output of all peers, including those of other tests.
     outcome.add_shared_output(scope);
     outcome.add_node_facts(scope);
-
-    // The test's own comments come before those that the steps above have added.
-    outcome.attempt.comments.splice(0..0, scope.take_comments());
-    nemesis::add_evidence(&mut outcome, scope);
-    outcome
 }
 
-/// Replaces the problem in `outcome` with one that became known after the test had ended, and
-/// diagnoses the new problem.
-pub(super) fn diagnose_late_problem(
+/// Returns a copy of a captured `outcome`, with a problem that became known after the test had
+/// ended.
+pub(super) fn with_late_problem(
     scope: &Scope,
-    outcome: AttemptOutcome,
+    outcome: &AttemptOutcome,
     problem: Problem,
 ) -> AttemptOutcome {
     let took = outcome.attempt.took;
-    let mut replaced = AttemptOutcome::new(Some(problem), took, outcome.peers);
-    replaced.failed_at = Some(scope.started_at() + took);
-    replaced.attempt.directory = outcome.attempt.directory;
-    diagnose(scope, replaced)
+    // A peer closes its connections before its exit is seen, so the test may have ended first.
+    let exits = scope.incidents().linked_exits();
+    let unasked_exits = exits.iter().filter(|exit| !exit.was_stopping());
+    let ended_at = scope.started_at() + took;
+    let failed_at = unasked_exits.map(|exit| exit.at).fold(ended_at, Ord::max);
+
+    let mut replaced = AttemptOutcome::new(Some(problem), took, outcome.peers.clone());
+    replaced.failed_at = Some(failed_at);
+    replaced.attempt.directory = outcome.attempt.directory.clone();
+    replaced
+}
+
+/// Whether the first cause of a diagnosed `outcome` is the exit of a peer, or a panic that has
+/// ended one.
+pub(super) fn is_caused_by_exit(outcome: &AttemptOutcome) -> bool {
+    let diagnosis = outcome.attempt.diagnosis();
+    let main_finding = diagnosis.proven_cause().and_then(FirstCause::main_finding);
+    match main_finding {
+        Some(Finding::Exit(_)) => true,
+        Some(Finding::Panic(panic)) => panic.status.is_some(),
+        _ => false,
+    }
 }

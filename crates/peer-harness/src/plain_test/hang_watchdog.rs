@@ -1,108 +1,158 @@
 //! Reports a plain test that hangs. It has no time limit, and its thread cannot be stopped.
 
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::sync::Once;
 use std::time::Duration;
 
-use peer_base::util::timeouts::Deadline;
-use peer_base::util::{io_thread, threads};
+use peer_base::diag::trace::UserTrace;
+use peer_base::util::mutex::Mutex;
+use peer_inspect::OwnThread;
 use peer_report::cause::evidence::Panic;
 use peer_report::cause::first_cause::{Finding, MergedFinding};
+use peer_report::facts::place::Place;
 use peer_report::problem::Problem;
 use peer_runtime::scope::Scope;
 use peer_runtime::verdicts::warning::Warning;
-use tokio::sync::oneshot;
 
-use super::evidence;
+use super::{background_panics, evidence};
 use crate::context::runner;
-use crate::context::settings::RunSettings;
-use crate::report::PlainTestReport;
+use crate::outcome::AttemptOutcome;
+use crate::report::{self, PlainTestReport};
+use crate::slow_watch::SlowWatch;
 use crate::{exit_handler, run, termination};
 
-/// Inspects the peers of a test that is still running when a `#[peer_test]` would time out, and
-/// again each time that its age has doubled. Dropping the watchdog cancels the inspections.
+/// The running tests, by the ids of their scopes.
+static WATCHED_TESTS: Mutex<BTreeMap<u64, WatchedTest>> = Mutex::new(BTreeMap::new());
+
+struct WatchedTest {
+    thread: OwnThread,
+    /// The report of a proven defect, which has been printed.
+    report: Option<PlainTestReport>,
+}
+
+/// Inspects a test that is still running when a `#[peer_test]` would time out, and again each time
+/// that its age has doubled. Dropping the watchdog cancels the inspections.
 pub(super) struct HangWatchdog {
-    _task: io_thread::AbortOnDrop,
+    scope_id: u64,
+    _watch: SlowWatch,
 }
 
 impl HangWatchdog {
-    /// Starts to watch the test of `scope`. Under nextest, also has it reported if it is
-    /// terminated.
-    pub(super) fn start(scope: &Scope) -> Self {
+    /// Starts to watch the test of `scope`, which runs on `thread`. Under nextest, also has it
+    /// reported if it is terminated.
+    pub(super) fn start(scope: &Scope, thread: OwnThread) -> Self {
         static INSTALLED: Once = Once::new();
         if runner::is_nextest() {
             // Nextest ends a slow test with SIGTERM.
             INSTALLED.call_once(|| termination::on_termination(report_interrupted));
         }
 
-        let factor = RunSettings::default()
-            .or_environment()
-            .ok()
-            .and_then(|settings| settings.timetrap_factor);
-        let time_limit = run::scale_time_limit(run::DEFAULT_TIMETRAP, factor.unwrap_or(1.0));
-        let task = io_thread::spawn(inspect_until_defect(scope.clone(), time_limit));
-        Self {
-            _task: io_thread::AbortOnDrop(task.abort_handle()),
-        }
-    }
-}
-
-/// Inspects the peers after `time_limit`, and each time that the test's age has doubled.
-async fn inspect_until_defect(scope: Scope, time_limit: Duration) {
-    let mut age = time_limit;
-    let mut pause = time_limit;
-    loop {
-        Deadline::after_unless_debugging(pause).wait().await;
+        let scope_id = scope.id();
+        let test = WatchedTest {
+            thread,
+            report: None,
+        };
+        WATCHED_TESTS.lock().insert(scope_id, test);
 
         let scope = scope.clone();
-        // The inspection blocks, so it must not run on the I/O thread.
-        let (result_tx, result_rx) = oneshot::channel();
-        // If the thread cannot be started, nothing is printed.
-        let _ = threads::spawn("peer-report", move || {
-            let has_defect = report_if_defective(&scope, age);
-            // The send fails if the test has ended.
-            let _ = result_tx.send(has_defect);
-        });
-        let has_defect = result_rx.await.unwrap_or(false);
-        if has_defect {
-            return;
+        let watch = SlowWatch::start(run::DEFAULT_TIMETRAP, move |age| inspect(&scope, age));
+        Self {
+            scope_id,
+            _watch: watch,
         }
-
-        pause = age;
-        age = age.saturating_mul(2);
     }
 }
 
-/// Prints a report if the peers show a proven defect, and returns whether they do. Without a proof,
-/// the test may just be slow.
-fn report_if_defective(scope: &Scope, age: Duration) -> bool {
-    let outcome = evidence::capture(scope, Some(Problem::TimedOut(age)));
-    let outcome = evidence::diagnose(scope, outcome);
+impl Drop for HangWatchdog {
+    fn drop(&mut self) {
+        WATCHED_TESTS.lock().remove(&self.scope_id);
+    }
+}
 
+fn thread_of(scope: &Scope) -> Option<OwnThread> {
+    Some(WATCHED_TESTS.lock().get(&scope.id())?.thread)
+}
+
+fn take_report(scope: &Scope) -> Option<PlainTestReport> {
+    WATCHED_TESTS.lock().get_mut(&scope.id())?.report.take()
+}
+
+/// Prints a report if the peers show a proven defect, and then ends the inspections. Without a
+/// proof, the test may just be slow, so this only says where it waits.
+fn inspect(scope: &Scope, age: Duration) -> ControlFlow<()> {
+    let trace = thread_of(scope).and_then(OwnThread::trace_wait);
+    let outcome = capture(scope, Problem::TimedOut(age), trace);
+    let mut preview = evidence::preview(scope, &outcome);
+
+    let has_ended = thread_of(scope).is_none();
+    if has_ended {
+        return ControlFlow::Break(());
+    }
+    if has_defect(scope, &preview) {
+        let report = diagnose(scope, outcome);
+        report.print_while_running();
+        if let Some(test) = WATCHED_TESTS.lock().get_mut(&scope.id()) {
+            test.report = Some(report);
+        }
+        return ControlFlow::Break(());
+    }
+
+    // Any panic of a peer is allowed, or it would have been a defect.
+    if let Some(evidence) = &mut preview.attempt.evidence {
+        evidence.panics.clear();
+    }
+    report::print_slow_test(scope.name(), preview);
+    if let Some(panic) = background_panics::describe(scope) {
+        report::print_wait(&format!("{}: {panic}", scope.name()));
+    }
+    ControlFlow::Continue(())
+}
+
+fn has_defect(scope: &Scope, diagnosed: &AttemptOutcome) -> bool {
     // A panic is no defect if the test allows panics, and the node has survived it and so has no
     // exit status.
     let is_allowed_panic = |proof: &MergedFinding| {
         matches!(proof.finding, Finding::Panic(Panic { status: None, .. }))
             && scope.incidents().policy().allows(Warning::Panic)
     };
-    let cause = outcome.attempt.diagnosis().cause;
-    let has_defect =
-        cause.is_some_and(|cause| cause.proofs.iter().any(|proof| !is_allowed_panic(proof)));
-
-    if has_defect {
-        PlainTestReport::new(scope.name(), outcome).print();
-    }
-    has_defect
+    let cause = diagnosed.attempt.diagnosis().cause;
+    cause.is_some_and(|cause| cause.proofs.iter().any(|proof| !is_allowed_panic(proof)))
 }
 
 /// Reports each running plain test as failed, because a signal is about to end this process.
 fn report_interrupted() {
     run::shared::used_fixtures::keep_all_directories();
     for scope in exit_handler::running_plain_tests() {
-        let outcome = evidence::capture(&scope, Some(Problem::Interrupted));
-        if evidence::is_worth_a_report(&scope, &outcome) {
-            let report = PlainTestReport::new(scope.name(), evidence::diagnose(&scope, outcome));
+        if let Some(report) = take_report(&scope) {
+            report.confirm();
+            continue;
+        }
+
+        // The test is over, so a signal can no longer disturb it, and finds a thread that spins.
+        let trace_anywhere = |thread: OwnThread| thread.trace_wait().or_else(|| thread.trace());
+        let trace = thread_of(&scope).and_then(trace_anywhere);
+        let is_located = trace.is_some();
+
+        let outcome = capture(&scope, Problem::Interrupted, trace);
+        if is_located || evidence::is_worth_a_report(&scope, &outcome) {
+            let report = diagnose(&scope, outcome);
             report.print();
             report.confirm();
         }
     }
+}
+
+/// Inspects the peers of a running test, whose own thread is at `trace`.
+fn capture(scope: &Scope, problem: Problem, trace: Option<UserTrace>) -> AttemptOutcome {
+    let mut outcome = evidence::capture(scope, Some(problem));
+    outcome.peers.test_location = trace.as_ref().map(Place::from_trace);
+    outcome
+}
+
+fn diagnose(scope: &Scope, outcome: AttemptOutcome) -> PlainTestReport {
+    let mut outcome = evidence::diagnose(scope, outcome);
+    let panic = background_panics::describe(scope);
+    outcome.attempt.comments.extend(panic);
+    PlainTestReport::new(scope.name(), outcome)
 }

@@ -1,7 +1,7 @@
 //! Recognises the thread of a plain test. Libtest starts it from the main thread, and names it
 //! after the test.
 
-use peer_base::diag::libraries::libtest;
+use peer_base::diag::libraries::{libtest, tokio};
 use peer_runtime::os::functions::{callers, has_symbols, name_contains};
 
 use crate::context::runner;
@@ -38,6 +38,12 @@ pub(super) fn runs_test() -> bool {
 /// Whether the calling thread is printing the error that its test has returned.
 pub(super) fn is_printing_result() -> bool {
     may_be_called_by(libtest::PRINT_RESULT_SYMBOLS)
+}
+
+/// Whether the calling thread is polling a spawned task, whose panic tokio catches. Without
+/// symbols, the answer is no.
+pub(super) fn is_polling_task() -> bool {
+    name_contains(&callers(), tokio::TASK_CALLER_SYMBOLS)
 }
 
 /// Whether one of `functions` is on the calling thread's stack. Without symbols, any may be.

@@ -4,19 +4,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
-use peer_base::diag::libraries::language::PROPAGATED_PANIC_MESSAGES;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{io_thread, threads};
-use peer_inspect::Watch;
-use peer_report::problem::Problem;
+use peer_inspect::{OwnThread, Watch};
+use peer_report::problem::{PanicProblem, Problem};
 use peer_runtime::os::functions::has_symbols;
-use peer_runtime::scope::{Scope, ScopeEndReason};
+use peer_runtime::scope::{self, Scope, ScopeEndReason};
 use peer_runtime::verdicts::incident::JudgedIncident;
 use peer_runtime::verdicts::verdict::VerdictContext;
 
 use super::ended_tests::{self, EndedTest};
-use super::evidence;
 use super::hang_watchdog::HangWatchdog;
+use super::{background_panics, evidence};
 use crate::context::runner;
 use crate::context::selection::TestFilter;
 use crate::event::RunNote;
@@ -27,9 +26,13 @@ use crate::report::{self, LibtestReporter, OutputForwarder, PlainTestReport};
 use crate::run::shared::used_fixtures;
 use crate::run::shared::wire::CheckReply;
 
-/// The maximum number of failures that are reported immediately, for each kind of [`TestThread`]. A
-/// test that catches its panics may panic any number of times.
+/// The maximum number of failures that are reported immediately. A test that catches its panics may
+/// panic any number of times.
 const MAX_IMMEDIATE_REPORTS: usize = 3;
+
+/// Stands for the error of a test in its report.
+const HIDDEN_ERROR: &str = "see libtest's output for the reason\n\na report has the error and its \
+                            line if the test returns `peer::Result`, or is a `#[peer_test]`";
 
 /// The kinds of threads that belong to a plain test.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -56,8 +59,6 @@ pub(super) struct PlainTest {
 struct PlainTestState {
     /// The reports of the test's failures, oldest first.
     reports: Vec<PlainTestReport>,
-    /// How many of them are of other threads than the test's own.
-    other_thread_reports: usize,
     /// The test's most recent failure, if it has not been reported yet.
     unreported_failure: Option<Problem>,
     /// Whether the error that the test has returned is reported.
@@ -70,8 +71,8 @@ struct PlainTestState {
 
 /// Guards that observe the peers for as long as the test runs.
 struct Watchers {
-    _connections: Watch,
-    _hangs: HangWatchdog,
+    connections: Watch,
+    hangs: HangWatchdog,
 }
 
 /// The state that is shared with the scope's crash listener. When a peer with `PeerDown::Crash`
@@ -85,8 +86,8 @@ struct CrashListenerState {
 }
 
 impl PlainTest {
-    /// Creates the scope of the test `name`, whose thread has been running since `started_at`.
-    pub(super) fn begin(name: String, started_at: Instant) -> Self {
+    /// Creates the scope of the test `name`, whose `thread` has been running since `started_at`.
+    pub(super) fn begin(name: String, thread: OwnThread, started_at: Instant) -> Self {
         // The peers' output is either shown live, or forwarded into the output that libtest
         // captures.
         let is_live = LibtestReporter::default().is_live();
@@ -115,8 +116,8 @@ impl PlainTest {
         exit_handler::register_plain_test(&scope);
 
         let watchers = Watchers {
-            _connections: PeerSnapshots::watch_connections(&scope),
-            _hangs: HangWatchdog::start(&scope),
+            connections: PeerSnapshots::watch_connections(&scope),
+            hangs: HangWatchdog::start(&scope, thread),
         };
         let state = PlainTestState {
             forwarder,
@@ -140,24 +141,21 @@ impl PlainTest {
         self.pid != std::process::id()
     }
 
-    /// Reports a panic of the calling thread. This happens before the thread unwinds, while the
-    /// peers are still running.
-    pub(super) fn report_panic(&self, problem: Problem, thread: TestThread) {
+    /// Handles a panic of the calling thread. A panic of the test's own code is reported before the
+    /// thread unwinds, while the peers are still running.
+    pub(super) fn handle_panic(&self, panic: PanicProblem) {
         if self.is_forked() {
             return;
         }
-        let mut state = self.state.lock();
-        // The original panic, on the other thread, has its report already.
-        if state.other_thread_reports > 0 && is_propagated_panic(&problem) {
+        if panic.background.is_some() {
+            background_panics::record(&self.scope, panic);
             return;
         }
 
-        let earlier_reports = match thread {
-            TestThread::TopLevel => state.reports.len() - state.other_thread_reports,
-            TestThread::Descendant => state.other_thread_reports,
-        };
+        let problem = background_panics::first_failure(&self.scope, Problem::Panicked(panic));
+        let mut state = self.state.lock();
         let has_ended = state.watchers.is_none();
-        if earlier_reports == MAX_IMMEDIATE_REPORTS || has_ended {
+        if state.reports.len() >= MAX_IMMEDIATE_REPORTS || has_ended {
             state.unreported_failure = Some(problem);
             return;
         }
@@ -170,7 +168,7 @@ impl PlainTest {
 
         // Keep the report the last output of the test. The peers' later lines go to its bundle.
         let is_output_captured = state.forwarder.is_some() || runner::is_nextest();
-        if thread == TestThread::TopLevel && report.has_bundle() && is_output_captured {
+        if report.has_bundle() && is_output_captured {
             self.is_muted_by_panic.store(true, Ordering::SeqCst);
             self.scope.set_muted(true);
         }
@@ -182,9 +180,6 @@ impl PlainTest {
         // The report is printed after the panic's own message, which follows this hook.
         report.postpone();
         state.reports.push(report);
-        if thread == TestThread::Descendant {
-            state.other_thread_reports += 1;
-        }
     }
 
     /// Builds the report on a new thread, because the calling one may be panicking. Returns `None`
@@ -239,6 +234,7 @@ impl PlainTest {
         state.unreported_failure = None;
         // Mute the peers, so that the report stays the last output of the test.
         self.scope.set_muted(true);
+        let problem = background_panics::first_failure(&self.scope, problem);
         let report = self.build_report(problem)?;
         let text = format!("\n{}", report.text_with_separator());
         state.reports.push(report);
@@ -277,28 +273,67 @@ impl PlainTest {
         // already have been destroyed. Dropping the watch needs them, too, and would otherwise
         // start a second thread.
         threads::run_on_new_thread("peer-test-end", move || {
-            // The forwarding of output ends before the scope, and the watchers end after it.
             drop(state.forwarder);
-            let ended = end_scope_and_collect(
+            let connections = state.watchers.map(|watchers| {
+                drop(watchers.hangs);
+                watchers.connections
+            });
+
+            let test = ReturnedTest {
                 scope,
-                &listener_state,
-                state.reports,
-                state.unreported_failure,
-            );
-            ended_tests::add(ended);
-            drop(state.watchers);
+                listener_state,
+                reports: state.reports,
+                _connections: connections,
+            };
+            test.end_when_result_is_known(state.unreported_failure);
         });
     }
 }
 
-/// Whether this panic only passes on that of another thread.
-fn is_propagated_panic(problem: &Problem) -> bool {
-    let Some(message) = problem.panic_message() else {
-        return false;
-    };
-    PROPAGATED_PANIC_MESSAGES
-        .iter()
-        .any(|part| message.contains(part))
+/// A test whose thread has ended, and whose peers still run.
+struct ReturnedTest {
+    scope: Scope,
+    listener_state: Arc<Mutex<CrashListenerState>>,
+    reports: Vec<PlainTestReport>,
+    _connections: Option<Watch>,
+}
+
+impl ReturnedTest {
+    /// Ends the test now, unless only the exit of the process can show its result.
+    fn end_when_result_is_known(self, unreported_failure: Option<Problem>) {
+        if let Some(own_failure) = unreported_failure {
+            let problem = background_panics::first_failure(&self.scope, own_failure);
+            self.end(Some(problem));
+        } else if !self.reports.is_empty() {
+            self.end(None);
+        } else if TestFilter::of_this_process().is_one_test() {
+            ended_tests::end_at_exit(move |has_failed| {
+                let problem = has_failed.then(|| self.hidden_failure());
+                self.end(problem);
+            });
+        } else {
+            // The test may have failed because of this panic, in a way that libtest hides.
+            let panic = background_panics::take(&self.scope);
+            self.end(panic.map(Problem::Panicked));
+        }
+    }
+
+    /// Returns the problem of a test that has failed without a panic or a `Failure`.
+    fn hidden_failure(&self) -> Problem {
+        // The problem has the current time, so first catch up with what the peers have done.
+        scope::sync_with_peers(&self.scope);
+        scope::wait_for_exiting_peers(&self.scope);
+        used_fixtures::drain_output(&self.scope);
+
+        background_panics::first_failure(&self.scope, Problem::error(HIDDEN_ERROR))
+    }
+
+    fn end(self, problem: Option<Problem>) {
+        // A panic that no report has used came after the test's failure, or the test has passed.
+        background_panics::take(&self.scope);
+        let ended = end_scope_and_collect(self.scope, &self.listener_state, self.reports, problem);
+        ended_tests::add(ended);
+    }
 }
 
 /// Ends the test's scope because a linked peer went down. The thread of a plain test cannot be
@@ -370,25 +405,10 @@ fn end_scope_and_collect(
 
 /// Records the peers before they stop, and their files if there is a `problem` to report.
 fn capture_final_outcome(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome {
-    let mut peers_before_guards = None;
-    if TestFilter::of_this_process().is_one_test() {
-        if problem.is_none() {
-            // The exit status may yet show that the test has returned an error.
-            peers_before_guards = PeerSnapshots::take_from_before_teardown(scope);
-        }
-        // The lines that the peers have printed so far must not count as those of the teardown.
-        io_thread::handle().block_on(io_thread::run(io_thread::read_pending_input()));
-    }
+    // The lines that the peers have printed so far must not count as those of the teardown.
+    io_thread::handle().block_on(io_thread::run(io_thread::read_pending_input()));
 
     let mut outcome = evidence::capture(scope, problem);
-    // Prefer the peers as they were before the test's guards stopped them. But if an incident fails
-    // the test, the report needs their latest state.
-    if let Some(peers) = peers_before_guards
-        && !scope.incidents().has_failure()
-    {
-        outcome.peers = peers;
-    }
-
     if !evidence::is_worth_a_report(scope, &outcome) {
         // An outcome without a problem gets no report.
         outcome.attempt.problem = None;

@@ -19,6 +19,7 @@ use std::time::Instant;
 use peer_base::diag::libraries::language::STATIC_INIT_SYMBOLS;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads::{self, ThreadPrologue};
+use peer_inspect::OwnThread;
 use peer_runtime::os;
 use peer_runtime::os::functions::{callers, name_contains};
 use peer_runtime::scope::{self, Scope};
@@ -47,6 +48,8 @@ enum ThreadLineage {
 pub(super) struct TopLevelThread {
     /// The name of the thread. It is set before another thread can read it.
     pub(super) name: OnceLock<Option<String>>,
+    /// Set together with the name.
+    pub(super) own_thread: OnceLock<OwnThread>,
     /// `Some(None)` if the thread runs no plain test, or has exited before it needed a scope.
     pub(super) test: OnceLock<Option<PlainTest>>,
     /// Whether the thread is running a `#[peer_test]`, which has a scope of its own.
@@ -217,7 +220,7 @@ fn classify_new_thread(parent: Option<&ThreadLineage>) -> NewThread {
             }
 
             // The new thread may begin the test, and then needs its name.
-            thread.record_name();
+            thread.record_identity();
             NewThread::Descendant(Ancestry::new(ThreadOwner::TopLevel(Arc::clone(thread))))
         }
         Some(ThreadLineage::Descendant(parent)) => NewThread::Descendant(parent.ancestry.clone()),
@@ -229,6 +232,7 @@ impl TopLevelThreadGuard {
     fn new() -> Self {
         let thread = Arc::new(TopLevelThread {
             name: OnceLock::new(),
+            own_thread: OnceLock::new(),
             test: OnceLock::new(),
             is_annotated: AtomicBool::new(false),
             started_at: Instant::now(),
@@ -244,8 +248,9 @@ impl TopLevelThread {
         self.test.get()?.as_ref()
     }
 
-    /// Records the name of the calling thread, which must be this top-level thread.
-    pub(super) fn record_name(&self) {
+    /// Records the name and the id of the calling thread, which must be this top-level thread.
+    pub(super) fn record_identity(&self) {
+        self.own_thread.get_or_init(OwnThread::current);
         self.name
             .get_or_init(|| std::thread::current().name().map(str::to_owned));
     }

@@ -13,9 +13,10 @@ use peer_report::problem::Problem;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::RenderedReport;
 use peer_report::report::{Attempt, Report};
+use peer_runtime::scope::Scope;
 
 use super::libtest::LibtestReporter;
-use super::{stderr, verbosity};
+use super::{stderr, uncaptured, verbosity};
 use crate::context::runner;
 use crate::outcome::{AttemptOutcome, FinishedUnit, ReportSubject};
 use crate::report::notes;
@@ -130,6 +131,13 @@ impl PlainTestReport {
         stderr::print(&text);
     }
 
+    /// Like [`Self::print`], for a test that may never end. Nextest would then never show its
+    /// output.
+    pub(crate) fn print_while_running(&self) {
+        self.print();
+        uncaptured::show_in_nextest(&self.text_with_separator());
+    }
+
     /// Confirms the failure: adds the report to the run's index, and prints the failure reason for
     /// nextest.
     pub(crate) fn confirm(&self) {
@@ -156,6 +164,21 @@ impl PlainTestReport {
             }
         }
     }
+}
+
+/// Prints what a slow test is waiting for. This writes no bundle, because the test may yet pass.
+pub(crate) fn print_slow_test(name: &str, outcome: AttemptOutcome) {
+    let verdict = outcome.attempt.verdict();
+    let finished = FinishedUnit::new(name, ReportSubject::PlainTest, verdict, vec![outcome]);
+    let cause = verbosity::render_for_terminal(&finished.report).cause_text();
+    print_wait(cause.trim_end());
+}
+
+/// Prints a note about something that may never end, so that no runner can hold it back.
+pub(crate) fn print_wait(text: &str) {
+    let note = format!("[peer] {}", text.replace('\n', "\n  "));
+    stderr::print(&note);
+    uncaptured::show_in_nextest(&note);
 }
 
 /// Keeps only the page of the attempt's bundle, and the data that its headline needs.
@@ -217,10 +240,48 @@ pub(crate) fn save_output(text: &str) -> Option<PathBuf> {
     if !crate::bundle::is_enabled() {
         return None;
     }
-    crate::bundle::save_run_file("plain-tests.txt", &sanitize::text(text)).ok()
+    crate::bundle::save_run_file("plain-tests.txt", sanitize::text(text).as_bytes()).ok()
 }
 
 #[cfg(not(feature = "harness"))]
 pub(crate) fn save_output(_: &str) -> Option<PathBuf> {
     None
+}
+
+/// Saves the dumps of plain tests without a report beside the bundles of this run, and returns the
+/// files. All these tests share the time that one report has for its dumps.
+#[cfg(feature = "harness")]
+pub(crate) fn save_dumps(scopes: &[Scope]) -> Vec<PathBuf> {
+    use peer_base::text::secrets;
+    use peer_base::util::timeouts::Deadline;
+
+    use crate::outcome::failure_dumps;
+
+    let deadline = Deadline::after(failure_dumps::DUMP_TIME_BUDGET);
+    let mut files = Vec::new();
+    for scope in scopes {
+        if !crate::bundle::is_enabled() || deadline.remaining().is_zero() {
+            break;
+        }
+
+        let dumps = failure_dumps::create_and_attach(scope);
+        let mut attachments = scope.attachments();
+        attachments.retain(|file| dumps.iter().any(|dump| dump.file_name == file.name));
+        for attachment in attachments {
+            // Tests may choose the same name for their dumps.
+            let name = format!("{}-{}", files.len() + 1, attachment.name);
+            let content = &attachment.content;
+            let masked = secrets::known().mask_file(content, 0..content.len());
+            match crate::bundle::save_run_file(&name, &masked) {
+                Ok(file) => files.push(file),
+                Err(error) => stderr::print_problems(&[format!("cannot save {name}: {error}")]),
+            }
+        }
+    }
+    files
+}
+
+#[cfg(not(feature = "harness"))]
+pub(crate) fn save_dumps(_: &[Scope]) -> Vec<PathBuf> {
+    Vec::new()
 }

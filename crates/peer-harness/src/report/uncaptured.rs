@@ -98,7 +98,7 @@ pub(super) fn repeat_note_in_nextest(name: &str, note: &RunNote) {
 
 /// Writes `line` to nextest's own standard error, which bypasses its capture. Does nothing under
 /// another runner.
-fn show_in_nextest(line: &str) {
+pub(super) fn show_in_nextest(line: &str) {
     let Some(mut stderr) = stderr_of_nextest() else {
         return;
     };

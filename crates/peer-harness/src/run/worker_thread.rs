@@ -263,5 +263,6 @@ fn problem_from_panic(payload: Box<dyn Any + Send>) -> Problem {
         location: location.as_deref().and_then(Location::parse),
         number,
         backtrace: None,
+        background: None,
     })
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::pin::Pin;
 
+use peer_base::diag::stack_frame::StackFrame;
 use peer_base::diag::trace::UserTrace;
 use peer_base::diag::user_frames;
 use peer_base::util::timeouts::{Deadline, THREAD_STOP_TIMEOUT};
@@ -26,15 +27,15 @@ pub fn locate_main_thread(pid: u32) -> Option<String> {
         .find(|thread| thread.tid == Some(pid))?;
 
     if main_thread.to_actor()?.is_in_block_on()
-        && let Some(location) = locate_awaited_future(pid, &sample, &main_thread)
+        && let Some(trace) = trace_awaited_future(pid, &sample, &main_thread)
     {
-        return Some(location);
+        return Some(trace.format_location());
     }
     user_frames::format_location(&main_thread.frames)
 }
 
 /// Returns the source location of the future for which `thread` waits in `block_on`.
-fn locate_awaited_future(pid: u32, sample: &Sample, thread: &Thread) -> Option<String> {
+fn trace_awaited_future(pid: u32, sample: &Sample, thread: &Thread) -> Option<UserTrace> {
     let LoadedExecutable { module, image } = module::executable(sample)?;
     let memory = Memory::open(pid).ok()?;
     let task_reader = TaskReader {
@@ -44,7 +45,10 @@ fn locate_awaited_future(pid: u32, sample: &Sample, thread: &Thread) -> Option<S
     };
 
     let future = task_reader.read(task_reader.find_block_on_future(thread)?);
-    user_frames::format_location(&future.branches.first()?.frames)
+    future
+        .branches
+        .iter()
+        .find_map(|branch| user_frames::extract_trace(&branch.frames))
 }
 
 /// A copy of the stack of the thread that created this value.
@@ -84,6 +88,34 @@ impl OwnThread {
     pub fn trace(self) -> Option<UserTrace> {
         let stack = os::copy_stack(self.0, Deadline::after(THREAD_STOP_TIMEOUT))?;
         trace_own_stack(stack)
+    }
+
+    /// Returns where this thread is blocked, or the `await` for which it waits in `block_on`.
+    /// Returns `None` if it is running. Unlike [`trace`](Self::trace), this sends no signal, which
+    /// would make a read with a time-out fail.
+    pub fn trace_wait(self) -> Option<UserTrace> {
+        let pid = std::process::id();
+        let memory = os::ProcDir::Own.open_memory().ok()?;
+        let stack = sample::copy_blocked_stack(&memory, self.0, sample::MAX_BYTES_PER_STACK)?;
+        let sample = Sample::with_threads(pid, vec![stack]).ok()?;
+        let thread = symbolize::only_thread(&sample, LineScope::UserCode)?;
+
+        // If a future blocks the thread, its state still shows the previous `await`.
+        let is_polling_user_code = thread
+            .frames
+            .iter()
+            .take_while(|frame| !frame.function.contains("block_on"))
+            .any(StackFrame::is_user_code);
+        if !is_polling_user_code && let Some(trace) = trace_awaited_future(pid, &sample, &thread) {
+            return Some(trace);
+        }
+
+        let mut trace = user_frames::extract_trace(&thread.frames)?;
+        if thread.is_guessed {
+            // The innermost frames may belong to a call that has already returned.
+            trace.callee = None;
+        }
+        Some(trace)
     }
 }
 

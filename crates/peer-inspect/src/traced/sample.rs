@@ -16,7 +16,7 @@ use crate::os::tracer::{self, Halt};
 use crate::os::{ProcDir, RunState, ThreadCounters, blocked_registers, run_state};
 
 /// The maximum number of bytes copied from one stack.
-const MAX_BYTES_PER_STACK: usize = 256 << 10;
+pub(super) const MAX_BYTES_PER_STACK: usize = 256 << 10;
 /// The maximum number of bytes copied from all stacks of a process.
 const MAX_BYTES_PER_PROCESS: usize = 16 << 20;
 const PAGE_SIZE: u64 = 4 << 10;

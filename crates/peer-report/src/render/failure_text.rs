@@ -3,7 +3,7 @@
 use peer_base::diag::location::Location;
 use peer_base::util::timeouts::format_duration;
 
-use crate::problem::{Problem, UnnoticedCrash};
+use crate::problem::{PanicProblem, Problem, UnnoticedCrash};
 use crate::report::{Report, TestDeclaration};
 use crate::verdict::ShouldPanic;
 
@@ -71,6 +71,19 @@ impl FailureText {
     pub(super) fn for_plain_test(name: &str, problem: &Problem) -> Self {
         let at_location = format_at_location(problem.location());
         match problem {
+            Problem::Panicked(PanicProblem {
+                background: Some(background),
+                ..
+            }) => {
+                let source = &background.source;
+                let subject = format!("{source} of test `{name}` panicked{at_location}");
+                let mut text = Self::new(subject, problem);
+                if let Some(own_failure) = &background.followed_by {
+                    let later = Self::for_plain_test(name, own_failure);
+                    text.message += &format!("\n\nthen {}:\n{}", later.subject, later.message);
+                }
+                text
+            }
             Problem::Panicked(_) => {
                 Self::new(format!("test `{name}` panicked{at_location}"), problem)
             }

@@ -26,7 +26,7 @@ use crate::control::peer::Peer;
 use crate::control::task::leaks;
 use crate::hosts::HostLease;
 use crate::resources::DirectoryFate;
-use crate::scope::end::cleanups::CleanupVerdict;
+use crate::scope::end::cleanups::{CleanupMoment, CleanupVerdict};
 use crate::scope::end::stop_order;
 use crate::scope::peers::Survivors;
 use crate::state::exit_detection;
@@ -140,7 +140,28 @@ impl Scope {
     /// Calls `cleanup` when the scope is cleaned up. Its argument says whether the owner has
     /// passed.
     pub fn at_end(&self, cleanup: impl FnOnce(bool) + Send + 'static) {
-        self.0.cleanups.add(Box::new(cleanup));
+        self.0.cleanups.add(Box::new(cleanup), CleanupMoment::End);
+    }
+
+    /// Like [`Self::at_end`], but [`Self::run_cleanups_before_result`] leaves `cleanup` for later.
+    pub(crate) fn at_result(&self, cleanup: impl FnOnce(bool) + Send + 'static) {
+        self.0
+            .cleanups
+            .add(Box::new(cleanup), CleanupMoment::Result);
+    }
+
+    /// Whether a cleanup of `peer::at_result` has yet to run.
+    pub fn awaits_result(&self) -> bool {
+        self.0.cleanups.any_awaits_result()
+    }
+
+    /// Like [`Self::run_cleanups`] after a pass, but leaves those of `peer::at_result`.
+    pub fn run_cleanups_before_result(&self) -> io::Result<()> {
+        if self.are_resources_needed() {
+            Ok(())
+        } else {
+            self.0.cleanups.run_before_result()
+        }
     }
 
     /// Runs the cleanups, but leaves the directory. Does nothing while a surviving peer may need

@@ -10,7 +10,8 @@ use super::identity;
 use crate::servers::error::{ErrorKind, Result};
 use crate::servers::launch::is_in_test_network;
 use crate::servers::postgres::installation::postgres_variables;
-use crate::servers::postgres::name;
+use crate::servers::postgres::psql::Psql;
+use crate::servers::postgres::{name, slow_step};
 use crate::servers::url::Url;
 use crate::{EnvValue, Failure, StartOptions};
 
@@ -47,13 +48,15 @@ pub struct Tool {
 
 impl Tool {
     /// Blocks until the tool has ended. The calling thread must have no runtime.
-    pub(in crate::servers) fn run(&self, url: &Url, is_existing: bool) -> Result {
-        let why = match catch_unwind(AssertUnwindSafe(|| (self.run)(url, is_existing))) {
+    pub(in crate::servers) fn run(&self, database: &Psql) -> Result {
+        let subject = format!("the migration tool `{}`", self.name);
+        let run = AssertUnwindSafe(|| (self.run)(&database.url, database.is_existing));
+        let why = match slow_step::watch(&subject, database, || catch_unwind(run)) {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(why)) => why,
             Err(panic) => format!("it panicked: {}", panic_message(&*panic)),
         };
-        let text = format!("the migration tool `{}` failed: {why}", self.name);
+        let text = format!("{subject} failed: {why}");
         let error = ErrorKind::Migration.error(text);
         if why.contains("role ") && why.contains("already exists") {
             return Err(error.help(

@@ -18,6 +18,7 @@ use crate::Scope;
 use crate::servers::blocking;
 use crate::servers::error::{Error, Result};
 use crate::servers::postgres::exchange;
+use crate::servers::postgres::psql::Client;
 use crate::servers::url::Url;
 
 /// The result of work that may need the tool of a test.
@@ -39,7 +40,7 @@ impl Offer {
     pub(in crate::servers) fn make(
         socket: &Path,
         tool: Tool,
-        is_existing: bool,
+        client: Client,
     ) -> Result<Option<Self>> {
         let failed = |error| Error::file("listen on", socket, error);
         let listener = match UnixListener::bind(socket) {
@@ -57,7 +58,7 @@ impl Offer {
         blocking::spawn(move || {
             let _entered = scope.as_ref().map(Scope::enter);
             // After an error, the shared function sees its connection close.
-            let _ = serve(listener, &tool, is_existing, &is_withdrawn);
+            let _ = serve(listener, &tool, client, &is_withdrawn);
         })
         .map_err(failed)?;
         Ok(Some(offer))
@@ -75,7 +76,7 @@ impl Drop for Offer {
 fn serve(
     listener: UnixListener,
     tool: &Tool,
-    is_existing: bool,
+    client: Client,
     is_withdrawn: &AtomicBool,
 ) -> io::Result<()> {
     let (stream, _) = listener.accept()?;
@@ -83,7 +84,7 @@ fn serve(
     let url = exchange::receive(&stream)?;
     let url = Url::parse(&url, &["postgres", "postgresql"]).map_err(io::Error::other)?;
 
-    match tool.run(&url, is_existing) {
+    match tool.run(&client.connected_to(url)) {
         Ok(()) => exchange::reply(&stream, Ok(String::new())),
         // The end of its test may have killed the tool, so another test gets a turn.
         Err(_) if is_withdrawn.load(Ordering::SeqCst) => Ok(()),

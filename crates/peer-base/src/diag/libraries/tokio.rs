@@ -27,6 +27,8 @@ pub const YIELD: &str = "tokio::task::yield_now";
 
 /// The `poll` function in the vtable of each task.
 pub const POLL_SYMBOL: &str = "7runtime4task3raw4poll";
+/// One of these is on the stack while a task is polled.
+pub const TASK_CALLER_SYMBOLS: &[&str] = &[POLL_SYMBOL, "7runtime4task7harness"];
 /// An executable with one of these functions has tasks. The workers of a multi-threaded runtime are
 /// tasks, too.
 pub const SPAWN_SYMBOLS: [&str; 5] = [

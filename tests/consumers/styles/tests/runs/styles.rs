@@ -254,7 +254,7 @@ fn a_time_out_attribute_gets_a_report() {
     }
 }
 
-/// Only these words mark the report of a test that has no verdict yet.
+/// Only these words mark the report or the note about a test that has no verdict yet.
 const STILL_RUNNING: &str = "is still running after";
 
 #[test]
@@ -284,7 +284,10 @@ fn a_slow_plain_test_is_not_reported_for_a_panic_that_it_allows() {
     )
     .finish();
     assert!(
-        ran.has_passed && !ran.text.contains(STILL_RUNNING),
+        ran.has_passed
+            && ran.text.contains(STILL_RUNNING)
+            && !ran.text.contains(&planted("panic"))
+            && !ran.text.contains("/index.html"),
         "{}",
         ran.text
     );
