@@ -8,11 +8,27 @@ use peer_node::protocol::registry::SourceLocation;
 use peer_runtime::scope::Nodes;
 
 use super::tree::{GroupPlan, PlanItem};
-use crate::declare::{GROUPS, HOOKS, Hook, Kind, Rank, Requirement, TestStatus};
+use crate::declare::{self, GROUPS, HOOKS, Hook, Kind, Rank, Requirement, TESTS, Test, TestStatus};
 
-/// Returns an error message for each mistake in the declarations. `suite` must contain all tests,
-/// without any filter applied.
-pub(crate) fn declaration_errors(suite: &GroupPlan) -> Vec<String> {
+/// Returns an error message for each mistake in the declarations of this executable.
+pub(crate) fn declaration_errors() -> Vec<String> {
+    // Under nextest, the process of each test comes here. So first look only at what can have a
+    // mistake. The whole suite is needed to order the messages, and to leave out empty groups.
+    let tests: Vec<_> = TESTS.iter().filter(|test| needs_provider(test)).collect();
+    if errors_in(&GroupPlan::unsorted_with_all_groups(&tests)).is_empty() {
+        return Vec::new();
+    }
+    errors_in(&GroupPlan::suite(&declare::all_tests()))
+}
+
+/// Whether `test` takes a fixture or a network, which its groups may fail to provide.
+fn needs_provider(test: &Test) -> bool {
+    test.requires.iter().any(|requirement| {
+        matches!(requirement, Requirement::Network) || requirement.fixture_type().is_some()
+    })
+}
+
+fn errors_in(suite: &GroupPlan) -> Vec<String> {
     let mut problems = Vec::new();
     check_hook_placement(&mut problems);
     check_group(suite, &[], &[], &mut problems);
