@@ -5,20 +5,7 @@
 /// The number of tests of each kind.
 pub(crate) const TESTS: u32 = 1000;
 
-macro_rules! ten {
-    ($($test:tt)*) => {
-        mod a { $($test)* }
-        mod b { $($test)* }
-        mod c { $($test)* }
-        mod d { $($test)* }
-        mod e { $($test)* }
-        mod f { $($test)* }
-        mod g { $($test)* }
-        mod h { $($test)* }
-        mod i { $($test)* }
-        mod j { $($test)* }
-    };
-}
+include!("ten.rs");
 
 macro_rules! thousand {
     ($($test:tt)*) => {

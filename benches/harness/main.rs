@@ -4,8 +4,8 @@
 //!
 //! `cargo bench --bench harness` prints lines `name value unit ratio-to-floor` and, at the end,
 //! which marks are met. `PEER_BENCH=empty,nodes` runs some parts: any of `empty`, `nodes`,
-//! `slots` and `record`. Each measured run is a process of its own, compared runs take turns, and
-//! values are medians, except that `record` compares the fastest runs.
+//! `slots`, `record` and `size`. Each measured run is a process of its own, compared runs take
+//! turns, and values are medians, except that `record` compares the fastest runs.
 #![expect(
     clippy::print_stdout,
     clippy::print_stderr,
@@ -21,6 +21,7 @@ mod memory;
 mod record;
 mod runs;
 mod suite;
+mod suite_size;
 
 use runs::{Role, Run, libtest};
 use support::bench::marks::{Mark, at_most};
@@ -29,9 +30,9 @@ use support::bench::{marks, parts};
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
-const PARTS: [&str; 4] = ["empty", "nodes", "slots", "record"];
+const PARTS: [&str; 5] = ["empty", "nodes", "slots", "record", "size"];
 
-const MARKS: [Mark; 5] = [
+const MARKS: [Mark; 6] = [
     Mark {
         text: "an empty #[peer_test]: at most 1 ms over libtest's #[test]",
         figure: "empty_over_libtest",
@@ -66,6 +67,12 @@ const MARKS: [Mark; 5] = [
         unit: " ms",
         at_least: false,
     },
+    at_most(
+        "one test of 1,000 in its own process: at most 10 % over one of 100",
+        "with_peer_of_1000",
+        "with_peer_of_100",
+        1.1,
+    ),
 ];
 
 fn main() -> ExitCode {
@@ -90,6 +97,7 @@ fn run() -> Outcome {
             "empty" => empty(&mut table)?,
             "nodes" => nodes(&mut table)?,
             "record" => record::measure(&mut table)?,
+            "size" => suite_size::measure(&mut table)?,
             _ => slots(&mut table)?,
         }
     }
@@ -112,6 +120,11 @@ fn run() -> Outcome {
             "ideal_40x4",
         ),
         compared("peak memory of all their processes", "memory_40x4", ""),
+        compared(
+            "one test of 1,000 in its own process",
+            "with_peer_of_1000",
+            "with_peer_of_100",
+        ),
     ];
     table.markdown(&["what", "`#[peer_test]`", "baseline", "ratio"], rows);
     marks::print(&table, &MARKS);
@@ -120,7 +133,7 @@ fn run() -> Outcome {
 
 /// Runs a thousand empty tests under each harness, with the default number of threads.
 fn empty(table: &mut Table) -> Outcome {
-    let libtest = libtest()?;
+    let libtest = libtest("bench_libtest")?;
     let each =
         |run: Run| Ok::<_, Box<dyn std::error::Error>>(run.seconds()? / f64::from(empties::TESTS));
     let (mut plain, mut stock, mut own) = (Vec::new(), Vec::new(), Vec::new());

@@ -1,4 +1,4 @@
-//! Runs and times processes: this executable in another role, and the test target with the stock
+//! Runs and times processes: this executable in another role, and the test targets with the stock
 //! harness.
 
 use std::path::{Path, PathBuf};
@@ -127,18 +127,23 @@ impl Run {
     }
 }
 
-/// Builds the target with the stock harness in the profile of this bench, and returns the path of
+/// Builds a target with the stock harness in the profile of this bench, and returns the path of
 /// its executable.
-pub(crate) fn libtest() -> Outcome<PathBuf> {
+pub(crate) fn libtest(target: &str) -> Outcome<PathBuf> {
+    let profile = if cfg!(debug_assertions) {
+        "test"
+    } else {
+        "bench"
+    };
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
     let mut command = Command::new(cargo);
     command.current_dir(env!("CARGO_MANIFEST_DIR"));
     command.args([
         "test",
         "--profile",
-        "bench",
+        profile,
         "--test",
-        "bench_libtest",
+        target,
         "--no-run",
         "--message-format",
         "json",

@@ -11,6 +11,8 @@ pub mod pending_calls;
 mod pending_handshakes;
 #[cfg(test)]
 mod pinned;
+#[cfg(test)]
+mod pinned_values;
 mod probe;
 pub(crate) mod state;
 pub(crate) mod streams;

@@ -5,6 +5,7 @@ mod book;
 mod ci;
 mod code_blocks;
 mod examples;
+mod features;
 mod imports;
 mod map;
 mod modules;
@@ -100,6 +101,6 @@ fn dependencies_need_no_newer_rust() {
 }
 
 #[test]
-fn faults_and_junit_do_not_rebuild_the_runtime() {
-    package::rebuilt_for_features().none();
+fn dependencies_get_only_the_features_that_we_need() {
+    features::unlisted().none();
 }

@@ -1,7 +1,6 @@
 //! Rules about the packages: their versions, their metadata, their change log, and the Rust version
 //! of their dependencies.
 
-use std::collections::BTreeSet;
 use std::process::Command;
 
 use serde_json::Value;
@@ -28,7 +27,7 @@ pub(crate) fn cargo(arguments: &[&str]) -> Result<String, String> {
     ))
 }
 
-fn metadata(arguments: &[&str]) -> Vec<Value> {
+pub(crate) fn metadata(arguments: &[&str]) -> Vec<Value> {
     let all = [
         &["metadata", "--format-version", "1", "--locked"],
         arguments,
@@ -228,50 +227,6 @@ pub(crate) fn rust_versions() -> Violations {
     violations
 }
 
-/// Finds the dependencies of `peer-runtime` whose features change with `faults`, `junit` or
-/// `servers`. Cargo would build them again, and the runtime with them.
-pub(crate) fn rebuilt_for_features() -> Violations {
-    let mut violations = Violations::default();
-    let tree = |arguments: &[&str]| {
-        let all = [
-            &[
-                "tree",
-                "--locked",
-                "-e",
-                "normal,build",
-                "--prefix",
-                "none",
-                "-f",
-                "{p}|{f}",
-            ],
-            arguments,
-        ]
-        .concat();
-        cargo(&all)
-            .unwrap_or_else(|error| panic!("{error}"))
-            .replace(" (*)", "")
-    };
-    let (runtime, default) = (
-        tree(&["-p", "peer-runtime", "--features", "stacks"]),
-        tree(&["-p", "peer"]),
-    );
-    for line in tree(&["-p", "peer", "--features", "faults,junit,servers"])
-        .lines()
-        .collect::<BTreeSet<_>>()
-    {
-        let (package, features) = line.split_once('|').expect("the line has the format");
-        if runtime.contains(&format!("{package}|")) && !default.lines().any(|known| known == line) {
-            violations.add(
-                "Cargo.toml",
-                1,
-                format_args!("{package} gets the features {features}"),
-                "enable them always",
-            );
-        }
-    }
-    violations
-}
-
 /// Parses `1.88` into numbers that can be compared.
 fn number(version: &str) -> Vec<u32> {
     version
@@ -282,17 +237,17 @@ fn number(version: &str) -> Vec<u32> {
 }
 
 /// Returns the path of a package's manifest, relative to the workspace.
-fn manifest_of(package: &Value) -> &str {
+pub(crate) fn manifest_of(package: &Value) -> &str {
     text(&package["manifest_path"])
         .trim_start_matches(&*root().to_string_lossy())
         .trim_start_matches('/')
 }
 
-fn text(value: &Value) -> &str {
+pub(crate) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-fn line_of(file: &Source, word: &str) -> usize {
+pub(crate) fn line_of(file: &Source, word: &str) -> usize {
     file.text
         .lines()
         .position(|line| line.starts_with(word))

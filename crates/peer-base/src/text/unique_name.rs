@@ -11,11 +11,11 @@ use std::sync::LazyLock;
 
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
-use rand::rngs::SysRng;
 
 use crate::os::processes;
 use crate::util::mutex::Mutex;
 use crate::util::name::{MAX_DERIVED_LENGTH, keep_name_characters, truncated};
+use crate::util::random::SysRng;
 
 /// The number of bytes reserved for the unique suffix of a name that `ct_peer!` makes. The suffix
 /// has a counter and a process id, each after a hyphen.

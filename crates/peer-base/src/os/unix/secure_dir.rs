@@ -41,9 +41,9 @@ mod tests {
 
     use rand::RngExt;
     use rand::rand_core::UnwrapErr;
-    use rand::rngs::SysRng;
 
     use super::*;
+    use crate::util::random::SysRng;
 
     #[test]
     fn only_a_directory_of_this_user_alone_is_private() {
