@@ -2,6 +2,7 @@
 
 use std::pin::pin;
 
+use peer::Clocks;
 use peer::prelude::*;
 use support::logging_server::shell_program;
 use support::{DEADLINE, until};
@@ -49,6 +50,35 @@ async fn a_run_in_another_task_is_aborted_at_the_time_of_a_line() -> peer::Resul
     run.abort();
     assert!(run.await.unwrap_err().is_cancelled());
     assert_eq!(hours_skipped(&program), 1);
+    Ok(())
+}
+
+#[peer_test(strict)]
+async fn a_select_ends_a_run_at_the_time_of_an_exit() -> peer::Result {
+    let program = ct_peer!({ program: ("sleep", ["3700"]), clock: true }).await?;
+    let other = start_script().await?;
+    let clocks = Clocks::of([&program, &other]);
+    tokio::select! {
+        result = clocks.run_for(24 * HOUR) => panic!("the run has ended first: {result:?}"),
+        reason = program.gone() => assert_eq!(reason, Reason::Exited(0)),
+    }
+
+    assert_eq!(hours_skipped(&other), 1);
+    Ok(())
+}
+
+#[peer_test(strict)]
+async fn a_line_that_follows_another_one_closely_ends_a_run_too() -> peer::Result {
+    let script = "sleep 3600; echo renewing; sleep 0.001; echo renewed; sleep 3600";
+    for _ in 0..5 {
+        let program = ct_peer!(shell_program(script).clock(true)).await?;
+        let clock = program.clock();
+        tokio::select! {
+            result = clock.run_for(24 * HOUR) => panic!("the run has ended first: {result:?}"),
+            line = program.wait_for_line("renewed").timeout(DEADLINE) => line?,
+        };
+        assert_eq!(hours_skipped(&program), 1);
+    }
     Ok(())
 }
 

@@ -6,6 +6,7 @@ use peer::history::RegisterInput::Read;
 use peer::history::{History, KeyValue, Lists, Log, Registers, RequestError, Set};
 use peer::nemesis::Nemesis;
 use peer::prelude::*;
+use support::logging_server::shell_program;
 
 const BUFFER_BYTES: usize = 64 << 10;
 
@@ -75,6 +76,31 @@ async fn workloads_and_final_reads_are_held_once() {
 
     let read = async |_, _: &str, (): &mut ()| large::<()>().await;
     assert_holds_one_copy_at_most(history.finally_with(1, |_| (), read));
+}
+
+/// A box hides its contents from `size_of_val`, but they pass through the stack. So these functions
+/// run with a buffer of which the stack can hold only a few copies.
+#[peer_test(allow = ["history"])]
+async fn functions_that_box_a_future_run_with_a_large_one() -> peer::Result {
+    async fn reply_after_yield<T>(reply: T) -> Result<T, String> {
+        let buffer = [0_u8; BUFFER_BYTES];
+        tokio::task::yield_now().await;
+        std::hint::black_box(&buffer);
+        Ok(reply)
+    }
+
+    let file = peer::priv_dir()?.join("ready");
+    let options = shell_program(r#"touch "$FILE"; exec sleep 1000"#).env([("FILE", &file)]);
+    let ready = Ready::Check(async move || reply_after_yield(file.exists()).await);
+    ct_peer!(options.ready(ready)).await?;
+
+    let history = History::<Set<u64>>::new();
+    history.client(0).add("key", 1, reply_after_yield(())).await;
+    let reads = history.finally(1, async |client, key| {
+        client.read(key, reply_after_yield(vec![1])).await
+    });
+    reads.await?;
+    history.check().await
 }
 
 #[peer_test(nodes = 1)]

@@ -85,8 +85,8 @@ pub trait SkipOwner {
     /// step.
     fn is_cancelled(&self) -> bool;
 
-    /// Whether the nodes have written output or messages since the test's last turn.
-    fn has_unseen_output(&self) -> bool;
+    /// Whether a node has written output or a message, or has exited, since the test's last turn.
+    fn has_unseen_events(&self) -> bool;
 
     /// Lets the task that awaits the run react to what the nodes have done. It may cancel the run.
     fn give_turn(&self);

@@ -124,7 +124,7 @@ impl<'a> Run<'a> {
             patience: Patience::new(patience, tried_in_vain),
             pace: Pace::new(total),
             outside_work: OutsideWork::new(owner, patience, awaits_frames),
-            test_turns: TestTurns::new(owner, patience),
+            test_turns: TestTurns::new(owner),
             computations: Computations::default(),
             coarse_steps: CoarseSteps::default(),
             witnesses: Vec::new(),

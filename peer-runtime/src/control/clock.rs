@@ -110,9 +110,11 @@ impl Clock {
     /// ticks each time.
     ///
     /// The real time of the steps counts as a part of `time`. Dropping the future ends the run
-    /// after the present step. Before each step, the test sees the output and the messages of the
-    /// previous one. So a `select!` with [`wait_for_line`](Peer::wait_for_line) ends the run at the
-    /// time of that line.
+    /// after the present step. Before each step, the test sees the output, the messages and the
+    /// exits that the previous step has caused in the peers of the run. So a `select!` with
+    /// [`wait_for_line`](Peer::wait_for_line) ends the run at the time of that line. A step does not
+    /// wait for a condition that the test polls, as with `eventually`, and it gives the test no turn
+    /// while a peer keeps computing.
     ///
     /// # Fast timers
     /// An interval that is shorter than a 4,000th of `time`, which is 0.9 s of an hour, may tick

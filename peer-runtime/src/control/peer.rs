@@ -325,7 +325,7 @@ impl Peer {
     ///
     /// If the process has exited before this call, the state is `Down`. To give the reason, the
     /// call then blocks until `peer` has collected the exit. For a peer on another host, it costs a
-    /// round trip.
+    /// round trip. If that host does not answer within 5 s, the result is the last known state.
     ///
     /// To expect a crash, await [`gone`](Self::gone) instead. If this method returns `Down`, the
     /// test also counts as having noticed the crash, and the crash no longer fails the test. To log

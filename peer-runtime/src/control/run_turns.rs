@@ -7,7 +7,7 @@
 
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
@@ -23,11 +23,22 @@ use crate::state::catch_up;
 /// task of its thread.
 const YIELDS_PER_TURN: usize = 3;
 
+/// How long the run waits for a test that does not poll it. This is shorter than the time-out of a
+/// wait for a line, which such a test may await meanwhile.
+const TURN_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Counts what the peers of a run have done.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+struct EventCounts {
+    arrived_bytes: u64,
+    exits: usize,
+}
+
 /// The side of the thread that makes the steps.
 pub(super) struct TurnRequester {
     peers: Vec<Peer>,
-    /// How many bytes had arrived from the peers at the last turn.
-    shown_bytes: AtomicU64,
+    /// The counts at the last turn.
+    shown: Mutex<EventCounts>,
     /// Each request is the sender of its answer.
     requests: UnboundedSender<mpsc::Sender<()>>,
     /// The answer that has not come in time, because the test does not poll the run.
@@ -43,7 +54,7 @@ pub(super) fn connect(peers: Vec<Peer>) -> (Arc<TurnRequester>, TurnTaker) {
     let (requests_tx, requests_rx) = unbounded_channel();
     let requester = TurnRequester {
         peers,
-        shown_bytes: AtomicU64::new(0),
+        shown: Mutex::default(),
         requests: requests_tx,
         overdue_answer: Mutex::new(None),
         is_run_dropped: AtomicBool::new(false),
@@ -65,22 +76,30 @@ impl TurnTaker {
 }
 
 impl TurnRequester {
-    fn arrived_bytes(&self) -> u64 {
-        let of_peer = |peer: &Peer| peer.current().link.streams.arrived_bytes();
-        self.peers.iter().map(of_peer).sum()
+    fn count_events(&self) -> EventCounts {
+        let mut counts = EventCounts::default();
+        for peer in &self.peers {
+            let current = peer.current();
+            counts.arrived_bytes += current.link.streams.arrived_bytes();
+            if current.process.is_exiting() {
+                counts.exits += 1;
+            }
+        }
+        counts
     }
 }
 
 impl RunningTest for TurnRequester {
-    fn has_unseen_output(&self) -> bool {
-        self.arrived_bytes() != self.shown_bytes.load(Ordering::Relaxed)
+    fn has_unseen_events(&self) -> bool {
+        self.count_events() != *self.shown.lock()
     }
 
-    fn give_turn(&self, patience: Duration) {
-        self.shown_bytes
-            .store(self.arrived_bytes(), Ordering::Relaxed);
+    fn give_turn(&self) {
+        *self.shown.lock() = self.count_events();
         for peer in &self.peers {
-            catch_up::with_output_blocking(&peer.current());
+            let current = peer.current();
+            catch_up::with_output_blocking(&current);
+            catch_up::with_exit_blocking(&current);
         }
 
         // A run that the test keeps without polling it goes on, and waits for the test only once.
@@ -95,7 +114,7 @@ impl RunningTest for TurnRequester {
         let (answer_tx, answer_rx) = mpsc::channel();
         // If the run is dropped, the send fails and drops `answer_tx`, which the wait below sees.
         let _ = self.requests.send(answer_tx);
-        match answer_rx.recv_timeout(patience) {
+        match answer_rx.recv_timeout(TURN_TIMEOUT) {
             Ok(()) => {}
             Err(RecvTimeoutError::Timeout) => *overdue_answer = Some(answer_rx),
             Err(RecvTimeoutError::Disconnected) => {

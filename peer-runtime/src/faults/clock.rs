@@ -28,11 +28,11 @@ impl ClockSkip {
 
 /// The test that awaits a run, as the thread that makes the steps sees it.
 pub trait RunningTest: Send + Sync {
-    /// Whether the peers have written output or messages since the last turn.
-    fn has_unseen_output(&self) -> bool;
+    /// Whether a peer has written output or a message, or has exited, since the last turn.
+    fn has_unseen_events(&self) -> bool;
 
-    /// Delivers that output, and blocks for at most `patience` while the test reacts to it.
-    fn give_turn(&self, patience: Duration);
+    /// Delivers those events, and blocks for a limited time while the test reacts to them.
+    fn give_turn(&self);
 
     /// Whether the test has dropped the future of the run during a turn.
     fn has_dropped_run(&self) -> bool;

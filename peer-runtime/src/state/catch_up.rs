@@ -94,13 +94,19 @@ pub(crate) fn with_exit_blocking(peer: &Arc<Incarnation>) {
         return;
     }
 
-    let peer = Arc::clone(peer);
-    run_on_io_thread(async move {
-        let is_exiting = peer.process.is_exiting() || is_exiting_on_host(&peer).await;
+    let own_peer = Arc::clone(peer);
+    let has_finished = run_on_io_thread(async move {
+        let is_exiting = own_peer.process.is_exiting() || is_exiting_on_host(&own_peer).await;
         if is_exiting {
-            peer.lifecycle.wait_gone().await;
+            own_peer.lifecycle.wait_gone().await;
         }
     });
+    if !has_finished {
+        let node = peer.identity.name.to_string();
+        let why = "its exit was not reported in time";
+        peer.incidents()
+            .raise_warning(WarningMessage::NotInspected { node, why });
+    }
 }
 
 /// A host that does not answer gives no reason to change the state. Its heartbeats decide that.

@@ -400,7 +400,7 @@ impl fmt::Display for WarningMessage {
             ),
             Self::OutputNotRead { node, why } => write!(
                 f,
-                "the test has read the output of `{node}`, which may lack the newest lines: {why}"
+                "a read of the output of `{node}` may have missed the newest lines: {why}"
             ),
             Self::UnclearAnswer { wait, answer } => write!(f, "{wait} accepted {answer}"),
         }

@@ -8,12 +8,14 @@ use support::logging_server::{
 
 #[peer_test(strict)]
 async fn reads_of_a_program_include_the_line_before_its_reply() -> peer::Result {
-    check_reads_after_replies(ServerKind::Program, None).await
+    check_reads_after_replies(ServerKind::Program, None).await?;
+    check_reads_after_replies(ServerKind::ProgramWithStderr, None).await
 }
 
 #[peer_test(strict)]
 async fn reads_of_a_node_include_the_line_before_its_reply() -> peer::Result {
-    check_reads_after_replies(ServerKind::Node, None).await
+    check_reads_after_replies(ServerKind::Node, None).await?;
+    check_reads_after_replies(ServerKind::NodeOverTcp, None).await
 }
 
 #[peer_test(strict)]

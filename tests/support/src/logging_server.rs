@@ -33,7 +33,10 @@ fn serve(fifo: PathBuf) {
 #[derive(Clone, Copy, Debug)]
 pub enum ServerKind {
     Program,
+    /// A program that logs to standard error, which has a pipe of its own.
+    ProgramWithStderr,
     Node,
+    NodeOverTcp,
 }
 
 pub struct LoggingServer {
@@ -52,13 +55,17 @@ impl LoggingServer {
 
         let mut options = match kind {
             ServerKind::Program => shell_program(SCRIPT).env([("FIFO", &fifo)]),
+            ServerKind::ProgramWithStderr => shell_program(&format!("exec >&2; {SCRIPT}"))
+                .env([("FIFO", &fifo)])
+                .separate_stderr(true),
             ServerKind::Node => StartOptions::new(),
+            ServerKind::NodeOverTcp => StartOptions::new().connection(Connection::Tcp(0)),
         };
         if let Some(host) = host {
             options = options.on(host);
         }
         let peer = ct_peer!(options.input(Input::Fed)).await?;
-        if matches!(kind, ServerKind::Node) {
+        if matches!(kind, ServerKind::Node | ServerKind::NodeOverTcp) {
             peer.cast(serve, (fifo,));
         }
 

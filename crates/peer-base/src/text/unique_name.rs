@@ -47,7 +47,8 @@ enum PrefixSource {
 /// names with this prefix, and `ospid` is the id of this process. The default prefix is `peer`.
 ///
 /// `N` starts at 1. In a container or another pid namespace, it starts at a random number of up to
-/// nine digits, because a process of another container may have the same id.
+/// nine digits, because a process of another container may have the same id. Equal names are then
+/// very unlikely, but not impossible.
 ///
 /// Mirrors OTP's `random_name/0` and `random_name/1`.
 ///

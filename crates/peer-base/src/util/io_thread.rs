@@ -6,6 +6,7 @@
 //! Every thread can [`spawn`], wake and [`abort`] the tasks of the I/O thread, even in a
 //! thread-local destructor or in an exit handler.
 
+use std::cell::Cell;
 use std::future::Future;
 use std::pin::{Pin, pin};
 use std::sync::OnceLock;
@@ -24,6 +25,11 @@ pub const NAME: &str = "peer-control";
 /// one busy peer does not delay the others.
 const EVENT_INTERVAL: u32 = 7;
 
+thread_local! {
+    /// Unlike the name of a thread, this can still be read in an exit handler.
+    static IS_IO_THREAD: Cell<bool> = const { Cell::new(false) };
+}
+
 /// Returns the runtime of the I/O thread, and starts the thread if it does not run yet.
 pub fn handle() -> &'static Handle {
     static RUNTIME: OnceLock<Handle> = OnceLock::new();
@@ -32,7 +38,7 @@ pub fn handle() -> &'static Handle {
 
 /// Whether the caller runs on the I/O thread.
 pub fn is_current() -> bool {
-    std::thread::current().name() == Some(NAME)
+    IS_IO_THREAD.get()
 }
 
 fn start_runtime() -> Handle {
@@ -46,7 +52,10 @@ fn start_runtime() -> Handle {
     let handle = runtime.handle().clone();
 
     // The deadline clock never completes, so the runtime keeps running the spawned tasks.
-    let run_forever = move || runtime.block_on(timeouts::run_deadline_clock());
+    let run_forever = move || {
+        IS_IO_THREAD.set(true);
+        runtime.block_on(timeouts::run_deadline_clock())
+    };
     if let Err(error) = threads::spawn(NAME, run_forever) {
         panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -u`");
     }

@@ -5,6 +5,7 @@ use std::future::Future;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Builder, Thread};
 
@@ -67,20 +68,68 @@ pub fn spawn_for_calls(name: &str, run: impl FnOnce() + Send + 'static) -> io::R
 /// Blocks the calling thread until `future` completes. Unlike tokio's `block_on`, this also works
 /// on a thread that belongs to a runtime.
 pub fn block_on<T>(future: impl Future<Output = T>) -> T {
-    let waker = Waker::from(Arc::new(UnparkWaker(thread::current())));
+    let unparker = Arc::new(UnparkWaker {
+        thread: thread::current(),
+        is_woken: AtomicBool::new(false),
+    });
+    let waker = Waker::from(Arc::clone(&unparker));
+
     let mut future = pin!(future);
     loop {
         match future.as_mut().poll(&mut Context::from_waker(&waker)) {
             Poll::Ready(value) => return value,
-            Poll::Pending => thread::park(),
+            Poll::Pending => unparker.park_until_woken(),
         }
     }
 }
 
-struct UnparkWaker(Thread);
+struct UnparkWaker {
+    thread: Thread,
+    /// The thread's own token is not enough: a future that blocks in a poll may park, too, and so
+    /// consume the token.
+    is_woken: AtomicBool,
+}
+
+impl UnparkWaker {
+    fn park_until_woken(&self) {
+        while !self.is_woken.swap(false, Ordering::Acquire) {
+            thread::park();
+        }
+    }
+}
 
 impl Wake for UnparkWaker {
     fn wake(self: Arc<Self>) {
-        self.0.unpark();
+        self.is_woken.store(true, Ordering::Release);
+        self.thread.unpark();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_wake_is_not_lost_if_the_future_parks_its_thread() {
+        let mut has_parked = false;
+        let future = std::future::poll_fn(move |cx| {
+            if has_parked {
+                return Poll::Ready(());
+            }
+            cx.waker().wake_by_ref();
+            thread::park_timeout(Duration::ZERO);
+            has_parked = true;
+            Poll::Pending
+        });
+
+        let (finished_tx, finished_rx) = mpsc::channel();
+        thread::spawn(move || {
+            block_on(future);
+            finished_tx.send(())
+        });
+        finished_rx.recv_timeout(Duration::from_secs(30)).unwrap();
     }
 }

@@ -190,14 +190,14 @@ impl SkipOwner for Skip<'_> {
         (self.is_cancelled)()
     }
 
-    fn has_unseen_output(&self) -> bool {
+    fn has_unseen_events(&self) -> bool {
         self.running_test
-            .is_some_and(RunningTest::has_unseen_output)
+            .is_some_and(RunningTest::has_unseen_events)
     }
 
     fn give_turn(&self) {
         if let Some(test) = self.running_test {
-            test.give_turn(self.request.patience);
+            test.give_turn();
         }
     }
 

@@ -123,6 +123,7 @@ fn on_own_runtime(future: impl Future<Output: Outcome>) -> Result<(), String> {
         .enable_all()
         .build()
         .map_err(|error| format!("cannot start a runtime: {error}"))?;
+    let future = Box::pin(future);
     runtime.block_on(async { future.await.into_result() })
 }
 
