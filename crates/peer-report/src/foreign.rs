@@ -14,5 +14,6 @@ pub mod log_lines;
 pub mod log_shapes;
 pub mod logged_panic;
 pub mod printed_panic;
+pub mod printed_values;
 pub mod timestamps;
 pub mod titles;

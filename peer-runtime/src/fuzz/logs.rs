@@ -5,7 +5,9 @@ use peer_base::diag::reason::Reason;
 use peer_report::foreign::log_lines::{
     LogLevel, ParsedLine, begins_record, message_pattern, parse_structured, without_time,
 };
-use peer_report::foreign::{backtraces, log_excerpts, log_groups, log_shapes, timestamps, titles};
+use peer_report::foreign::{
+    backtraces, log_excerpts, log_groups, log_shapes, printed_values, timestamps, titles,
+};
 
 use crate::output::crashes::exceptions_in_text;
 use crate::output::exit_explanation::ExitMessage;
@@ -28,6 +30,11 @@ pub fn logs(input: &[u8]) -> bool {
     assert_eq!(
         log_groups::classify(lines.iter().copied()).len(),
         lines.len()
+    );
+    assert!(
+        printed_values::find(&lines)
+            .iter()
+            .all(|value| !value.is_empty() && value.end <= lines.len())
     );
     assert!(backtraces::shorten(&text).lines().count() <= lines.len());
     assert!(log_shapes::find_in_newest_lines(lines.iter().copied()).len() <= lines.len());

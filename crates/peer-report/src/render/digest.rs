@@ -13,9 +13,12 @@
 //! b | tick                         b | tick  [+1 similar, also of other nodes]
 //! ```
 //!
-//! An output that fits into the digest is not folded.
+//! An output that fits into the digest is not folded. The lines of a *value*, such as a struct or a
+//! diff, are never folded into other lines. Only a node that keeps printing similar values has its
+//! older ones folded, each as a whole.
 
-use std::collections::HashMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write;
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -23,16 +26,22 @@ use std::time::Duration;
 use peer_base::text::sanitize;
 use peer_base::util::sort;
 
-use super::shortened;
+use super::shortened::{self, Remainder};
 use crate::facts::line::{Line, LineKind};
 use crate::foreign::backtraces::BacktraceShortener;
-use crate::foreign::log_groups;
 use crate::foreign::log_lines::{
     LogLevel, ParsedLine, begins_record, parse_structured, without_time,
 };
+use crate::foreign::{log_groups, printed_values};
 
 /// How many distinct lines of output are shown.
 const MAX_DISTINCT_LINES: usize = 8;
+/// How many similar values of one node are shown.
+const MAX_SIMILAR_VALUES: usize = 4;
+/// No further value is shown once the values have this many lines.
+const ENOUGH_VALUE_LINES: usize = 100;
+/// How many lines after the failure are searched for the end of a value.
+const MAX_LINES_AFTER_FAILURE: usize = 1_000;
 /// How many of the last lines are searched for distinct lines.
 const MAX_SEARCHED_LINES: usize = 4_000;
 /// The maximum number of lines that are added to the distinct lines: the beginning of an error
@@ -63,13 +72,15 @@ pub(super) fn digest_period(output: &[Line], period: &RangeInclusive<Duration>) 
         .filter(|line| period.contains(&line.at))
         .collect();
     let classes = log_groups::classify(period_lines.iter().map(|line| &*line.text));
-    let warnings_and_errors = period_lines
-        .iter()
-        .zip(classes)
-        .filter(|(_, class)| class.level > LogLevel::Info)
-        .map(|(line, _)| *line);
+    let mut warnings_and_errors = Vec::new();
+    for (index, value_start) in value_starts(&period_lines).into_iter().enumerate() {
+        // The lines of a value have the level of its first line.
+        if classes[value_start.unwrap_or(index)].level > LogLevel::Info {
+            warnings_and_errors.push(period_lines[index]);
+        }
+    }
 
-    let mut digest = last_distinct_lines(warnings_and_errors, None);
+    let mut digest = last_distinct_lines(warnings_and_errors.into_iter(), None);
     if digest.is_empty() {
         let until_end = output.iter().filter(|line| line.at <= *period.end());
         digest = last_distinct_lines(until_end, None);
@@ -129,6 +140,14 @@ fn last_error_record<'a>(output: &'a [Line], node: &str) -> Option<Vec<&'a Line>
         _ => last_error,
     };
 
+    let value_length = value_starts(&lines[start..])
+        .iter()
+        .filter(|value_start| **value_start == Some(0))
+        .count();
+    if value_length > MAX_ADDED_LINES {
+        return Some(lines[start..start + value_length].to_vec());
+    }
+
     let continuation = lines[start + 1..]
         .iter()
         .take_while(|line| !begins_record(&line.text));
@@ -156,10 +175,17 @@ fn last_distinct_lines<'a>(
     output: impl Iterator<Item = &'a Line>,
     failed_at: Option<Duration>,
 ) -> Vec<Line> {
-    let output = lines_until_failure(output.collect(), failed_at);
+    let (output, later_output) = split_at_failure(output.collect(), failed_at);
     let unsearched_count = output.len().saturating_sub(MAX_SEARCHED_LINES);
-    let mut unread = clean_up(&output[unsearched_count..]);
-    let folded_lines = fold_from_end(&mut unread);
+    let mut lines = clean_up(&output[unsearched_count..]);
+
+    // A value that begins before the failure may have been read only in part by then.
+    let count_until_failure = lines.len();
+    let later_count = later_output.len().min(MAX_LINES_AFTER_FAILURE);
+    lines.extend(clean_up(&later_output[..later_count]));
+
+    let mut unread = split_into_entries(lines, count_until_failure);
+    let folded_entries = fold_from_end(&mut unread);
 
     // If the folding has reached the first searched line, more similar lines may precede that one.
     let counts = if unread.is_empty() && unsearched_count > 0 {
@@ -167,29 +193,34 @@ fn last_distinct_lines<'a>(
     } else {
         Counts::Exact
     };
-    folded_lines
+    folded_entries
         .into_iter()
         .rev()
-        .map(|folded| folded.into_line(counts))
+        .flat_map(|folded| folded.into_lines(counts))
         .collect()
 }
 
-/// Removes the lines after the failure, and sorts the others by time.
-fn lines_until_failure(mut lines: Vec<&Line>, failed_at: Option<Duration>) -> Vec<&Line> {
-    if let Some(failed_at) = failed_at {
-        if lines.iter().any(|line| line.at <= failed_at) {
-            lines.retain(|line| line.at <= failed_at);
-        } else {
-            // A node may have died so early that all of its output was read after the failure.
-            lines.retain(|line| line.kind == LineKind::Output);
-        }
-    }
-
+/// Returns the lines up to the failure, and those after it. Both are sorted by time.
+fn split_at_failure(
+    mut lines: Vec<&Line>,
+    failed_at: Option<Duration>,
+) -> (Vec<&Line>, Vec<&Line>) {
     // The lines of a group's nodes follow those of the test's own nodes.
     if !lines.is_sorted_by_key(|line| line.at) {
         sort::by_key(&mut lines, |line| line.at);
     }
-    lines
+    let Some(failed_at) = failed_at else {
+        return (lines, Vec::new());
+    };
+
+    let count_until_failure = lines.partition_point(|line| line.at <= failed_at);
+    if count_until_failure == 0 {
+        // A node may have died so early that all of its output was read after the failure.
+        lines.retain(|line| line.kind == LineKind::Output);
+        return (lines, Vec::new());
+    }
+    let later_lines = lines.split_off(count_until_failure);
+    (lines, later_lines)
 }
 
 /// Sanitizes the lines, cuts their backtraces to the user's frames, and removes empty lines.
@@ -213,42 +244,143 @@ fn clean_up(lines: &[&Line]) -> Vec<Line> {
     cleaned
 }
 
-/// Takes lines from the end of `unread`, until one of them no longer fits into the digest. Returns
-/// the distinct lines, newest first.
-fn fold_from_end(unread: &mut Vec<Line>) -> Vec<FoldedLine> {
-    let classes = log_groups::classify(unread.iter().map(|line| &*line.text));
-    let needs_folding = unread.len() > MAX_DISTINCT_LINES;
-
-    let mut folded_lines: Vec<FoldedLine> = Vec::new();
-    while let Some(line) = unread.pop() {
-        let index = unread.len();
-        let group = classes[index].group;
-        let similar = folded_lines
-            .iter_mut()
-            .find(|folded| folded.group == group && folded.newest.kind == line.kind);
-
-        if needs_folding && let Some(similar) = similar {
-            similar.older_line_nodes.push(line.node);
-        } else if folded_lines.len() < MAX_DISTINCT_LINES {
-            folded_lines.push(FoldedLine {
-                group,
-                newest: line,
-                older_line_nodes: Vec::new(),
-            });
-        } else {
-            break;
+/// Returns for each line the index at which its value begins, or `None` if it is in no value.
+fn value_starts(lines: &[&Line]) -> Vec<Option<usize>> {
+    // The values of several nodes may be interleaved.
+    let mut indices_by_node = HashMap::<&str, Vec<usize>>::new();
+    for (index, line) in lines.iter().enumerate() {
+        if line.kind == LineKind::Output {
+            indices_by_node.entry(&line.node).or_default().push(index);
         }
     }
-    folded_lines
+
+    let mut starts = vec![None; lines.len()];
+    for indices in indices_by_node.values() {
+        let colorless: Vec<_> = indices
+            .iter()
+            .map(|index| without_colors(&lines[*index].text))
+            .collect();
+        let texts: Vec<&str> = colorless.iter().map(AsRef::as_ref).collect();
+        for value in printed_values::find(&texts) {
+            for index in &indices[value.clone()] {
+                starts[*index] = Some(indices[value.start]);
+            }
+        }
+    }
+    starts
 }
 
-/// A line that stands for the similar lines before it.
-struct FoldedLine {
-    /// The number that [`log_groups`] gives to all of these lines.
+fn without_colors(text: &str) -> Cow<'_, str> {
+    if text.contains('\x1b') {
+        sanitize::text(text)
+    } else {
+        Cow::Borrowed(text)
+    }
+}
+
+/// One line, or the lines of one value. The digest shows or folds an entry as a whole.
+struct Entry {
+    /// Never empty.
+    lines: Vec<Line>,
+    is_value: bool,
+}
+
+impl Entry {
+    fn first_line(&self) -> &Line {
+        &self.lines[0]
+    }
+
+    /// Returns the lines as the digest shows them.
+    fn into_readable_lines(mut self) -> Vec<Line> {
+        self.lines[0].text = make_readable(&self.lines[0].text);
+        for line in &mut self.lines[1..] {
+            line.text = shortened::shorten_line(&line.text);
+        }
+
+        let texts: Vec<&str> = self.lines.iter().map(|line| &*line.text).collect();
+        let to_line = |remainder: Remainder| Line {
+            text: remainder.text(&texts),
+            ..self.lines[remainder.start()].clone()
+        };
+        let remainders = shortened::shorten_value(&texts);
+        remainders.into_iter().map(to_line).collect()
+    }
+}
+
+/// Returns the entries that begin within the first `count` lines, in the order of their beginnings.
+fn split_into_entries(lines: Vec<Line>, count: usize) -> Vec<Entry> {
+    let starts = value_starts(&Vec::from_iter(&lines));
+
+    let mut entries_by_start = BTreeMap::new();
+    for (index, line) in lines.into_iter().enumerate() {
+        let start = starts[index].unwrap_or(index);
+        if start < count {
+            let entry = entries_by_start.entry(start).or_insert(Entry {
+                lines: Vec::new(),
+                is_value: starts[index].is_some(),
+            });
+            entry.lines.push(line);
+        }
+    }
+    entries_by_start.into_values().collect()
+}
+
+/// Takes entries from the end of `unread`, until one of them no longer fits into the digest.
+/// Returns the distinct entries, newest first.
+fn fold_from_end(unread: &mut Vec<Entry>) -> Vec<FoldedEntry> {
+    let classes = log_groups::classify(unread.iter().map(|entry| &*entry.first_line().text));
+    let single_line_count = unread.iter().filter(|entry| !entry.is_value).count();
+    let needs_folding = single_line_count > MAX_DISTINCT_LINES;
+
+    let mut folded_entries: Vec<FoldedEntry> = Vec::new();
+    let mut distinct_lines = 0;
+    let mut value_lines = 0;
+    while let Some(entry) = unread.pop() {
+        let group = classes[unread.len()].group;
+        let mut similar: Vec<_> = folded_entries
+            .iter_mut()
+            .filter(|folded| folded.is_similar(&entry, group))
+            .collect();
+
+        let has_room;
+        let is_repetition;
+        if entry.is_value {
+            has_room = value_lines < ENOUGH_VALUE_LINES;
+            is_repetition = similar.len() >= MAX_SIMILAR_VALUES || !has_room;
+        } else {
+            has_room = distinct_lines < MAX_DISTINCT_LINES;
+            is_repetition = needs_folding;
+        }
+
+        if is_repetition && let Some(oldest) = similar.last_mut() {
+            oldest.older_nodes.push(entry.first_line().node.clone());
+            continue;
+        }
+        if !has_room {
+            break;
+        }
+
+        if entry.is_value {
+            value_lines += entry.lines.len();
+        } else {
+            distinct_lines += 1;
+        }
+        folded_entries.push(FoldedEntry {
+            group,
+            newest: entry,
+            older_nodes: Vec::new(),
+        });
+    }
+    folded_entries
+}
+
+/// An entry that stands for the similar entries before it.
+struct FoldedEntry {
+    /// The number that [`log_groups`] gives to the first lines of all these entries.
     group: usize,
-    newest: Line,
-    /// The node of each older line.
-    older_line_nodes: Vec<String>,
+    newest: Entry,
+    /// The node of each older entry.
+    older_nodes: Vec<String>,
 }
 
 /// What the numbers of similar lines mean.
@@ -258,26 +390,36 @@ enum Counts {
     LowerBounds,
 }
 
-impl FoldedLine {
-    fn into_line(self, counts: Counts) -> Line {
-        let mut text = make_readable(&self.newest.text);
-        let nodes = &self.older_line_nodes;
-        if !nodes.is_empty() {
-            let count = match counts {
-                Counts::Exact => nodes.len().to_string(),
-                Counts::LowerBounds => format!("{} or more", nodes.len()),
-            };
-            let other_nodes = if nodes.iter().all(|node| *node == self.newest.node) {
-                ""
-            } else {
-                ", also of other nodes"
-            };
-            let _ = write!(text, "  [+{count} similar{other_nodes}]");
+impl FoldedEntry {
+    /// Whether `entry`, whose first line is in `group`, may be folded into this one. The values of
+    /// different nodes may not, because a reader compares them.
+    fn is_similar(&self, entry: &Entry, group: usize) -> bool {
+        let line = entry.first_line();
+        let own_line = self.newest.first_line();
+        self.group == group
+            && self.newest.is_value == entry.is_value
+            && own_line.kind == line.kind
+            && (!entry.is_value || own_line.node == line.node)
+    }
+
+    fn into_lines(self, counts: Counts) -> Vec<Line> {
+        let mut lines = self.newest.into_readable_lines();
+        let nodes = &self.older_nodes;
+        if nodes.is_empty() {
+            return lines;
         }
-        Line {
-            text,
-            ..self.newest
-        }
+
+        let count = match counts {
+            Counts::Exact => nodes.len().to_string(),
+            Counts::LowerBounds => format!("{} or more", nodes.len()),
+        };
+        let other_nodes = if nodes.iter().all(|node| *node == lines[0].node) {
+            ""
+        } else {
+            ", also of other nodes"
+        };
+        let _ = write!(lines[0].text, "  [+{count} similar{other_nodes}]");
+        lines
     }
 }
 
@@ -338,6 +480,79 @@ mod tests {
                 .map(|letter| format!("a | {letter}"))
                 .collect::<Vec<_>>()
         );
+    }
+
+    /// Returns the lines of `text` as the output of `node`.
+    fn printed<'a>(node: &'a str, text: &str) -> Vec<(&'a str, String)> {
+        text.lines().map(|line| (node, line.to_owned())).collect()
+    }
+
+    fn unchanged(lines: &[(&str, String)]) -> Vec<String> {
+        let format_line = |(node, text): &(&str, String)| format!("{node} | {text}");
+        lines.iter().map(format_line).collect()
+    }
+
+    #[test]
+    fn values_are_whole_while_the_lines_around_them_fold() {
+        let values = format!("{:#?}\n{:#?}", (7, [1, 2, 3]), (8, [4, 5, 6]));
+        let ticks = "tick\n".repeat(10);
+        let lines = printed("a", &format!("{ticks}{values}\n{ticks}"));
+
+        let mut expected = unchanged(&printed("a", &values));
+        expected.push("a | tick  [+19 similar]".to_owned());
+        assert_eq!(shown(&lines, u64::MAX), expected);
+    }
+
+    #[test]
+    fn the_interleaved_values_of_many_nodes_are_whole() {
+        let nodes = ["a", "b", "c", "d", "e", "f"];
+        let mut lines = Vec::new();
+        for text in format!("{:#?}", [1, 2, 3]).lines() {
+            lines.extend(nodes.map(|node| (node, text.to_owned())));
+        }
+
+        let mut digest = shown(&lines, u64::MAX);
+        let mut expected = unchanged(&lines);
+        digest.sort();
+        expected.sort();
+        assert_eq!(digest, expected);
+    }
+
+    #[test]
+    fn a_storm_of_values_keeps_its_newest_ones() {
+        let storm: String = (0..50)
+            .map(|term| format!("got [\n  {term},\n]\n"))
+            .collect();
+        let digest = shown(&printed("a", &format!("elected\n{storm}")), u64::MAX);
+        assert_eq!(
+            digest[..4],
+            [
+                "a | elected",
+                "a | got [  [+46 similar]",
+                "a |   46,",
+                "a | ]"
+            ]
+        );
+        assert_eq!(digest.len(), 1 + 3 * MAX_SIMILAR_VALUES);
+    }
+
+    #[test]
+    fn a_value_that_has_begun_at_the_failure_is_whole() {
+        let lines = printed("a", "[\n  1,\n  2,\n]\nstopping");
+        assert_eq!(shown(&lines, 1), unchanged(&lines[..4]));
+    }
+
+    #[test]
+    fn the_value_of_an_error_is_whole() {
+        let error = format!("ERROR bad log {:#?}", [1, 2, 3, 4, 5]);
+        let error: Vec<&str> = error.lines().collect();
+        let later = "a,b,c,d,e,f,g,h,i".split(',');
+        let lines = lines_of_one_node(error.iter().copied().chain(later));
+
+        let of_dead_node = texts(digest_until_failure(&lines, None, &["a"]));
+        assert_eq!(of_dead_node[..error.len()], error);
+        let of_period = texts(digest_period(&lines, &(Duration::ZERO..=Duration::MAX)));
+        assert_eq!(of_period, error);
     }
 
     /// Returns lines of the node `a` that are one second apart. The text `killed` is a fault.
