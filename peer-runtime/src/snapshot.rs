@@ -22,6 +22,7 @@ mod bundle;
 pub mod file_search;
 mod node_status;
 mod queries;
+mod tracing_note;
 
 /// Number of output lines in the description of a peer.
 const MAX_OUTPUT_LINES: usize = 20;

@@ -229,24 +229,31 @@ fn a_tool_that_exits_with_the_status_of_a_crash_has_its_line() {
 }
 
 #[peer_test]
-#[ignore = "run by `a_failed_test_names_the_switch_if_tracing_made_a_difference`"]
+#[ignore = "run by `a_failed_test_names_the_switch_if_tracing_can_explain_it`"]
 async fn fails_beside_a_program() -> peer::Result {
     let program = ct_peer!(performing(&[variable("STEPS"), "idle hang".to_owned()])).await?;
     program.input("\n")?;
     printed(&program, "staying").await;
-    Err("no quorum".into())
+    Err(variable("ERROR").into())
 }
 
 #[test]
-fn a_failed_test_names_the_switch_if_tracing_made_a_difference() {
-    for (steps, is_named) in [("wait recv hup", true), ("threads 2", false)] {
+fn a_failed_test_names_the_switch_if_tracing_can_explain_it() {
+    let interrupted = std::io::Error::from(rustix::io::Errno::INTR).to_string();
+    let cases = [
+        ("wait recv hup", &*interrupted, true),
+        ("wait recv hup", "no quorum", false),
+        ("threads 2", &*interrupted, false),
+    ];
+    for (steps, error, is_named) in cases {
         let text = run(driven!("fails_beside_a_program")
             .env("STEPS", steps)
+            .env("ERROR", error)
             .env("PEER_DUMP_DIR", ""))
         .failed()
         .text();
         assert!(
-            text.contains("no quorum") && text.contains("set PEER_TRACE=0") == is_named,
+            text.contains(error) && text.contains("set PEER_TRACE=0") == is_named,
             "{text}"
         );
     }

@@ -38,4 +38,4 @@ mod tracing;
 pub use none::CrashWatch;
 #[cfg(stacks)]
 pub use traced::CrashWatch;
-pub use tracing::{CheckDepth, Condition, Tracing, is_traceable};
+pub use tracing::{CheckDepth, Condition, Tracing, TracingNote, TracingSymptom, is_traceable};

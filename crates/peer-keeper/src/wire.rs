@@ -10,7 +10,7 @@ use crate::os::process_tag::ProcessTag;
 use crate::os::segments::SharedMemorySegment;
 pub use crate::os::tree::{KEEPER_ARGUMENT, LeakedAncestor, LeakedProcess};
 pub use crate::os::{ChildExit, SpawnFailure, SpawnStep};
-pub use peer_inspect::{CheckDepth, Condition};
+pub use peer_inspect::{CheckDepth, Condition, TracingNote};
 
 /// The frame limit. It exceeds the kernel's size limit for the arguments and environment of one
 /// process.
@@ -132,7 +132,7 @@ pub enum ProcessEvent {
     /// The answer to `Examine`.
     Examined {
         condition: Condition,
-        tracing_remark: Option<String>,
+        tracing_remark: Option<TracingNote>,
     },
     /// A descendant has died of a crash signal, and its parent has ended without reading that
     /// status.

@@ -134,13 +134,6 @@ impl PeerSnapshot {
         called.chain(cast.values()).filter_map(describe).collect()
     }
 
-    /// Returns a note for the report on how tracing the process may have changed the peer's
-    /// behaviour.
-    pub fn tracing_note(&self) -> Option<String> {
-        let note = self.peer.process.tracing_note()?;
-        Some(format!("{}: {note}", self.id()))
-    }
-
     /// Whether a function of the peer has returned an error between `since` and the time of the
     /// snapshot.
     pub fn has_returned_error(&self, since: Instant) -> bool {

@@ -3,7 +3,7 @@
 use peer_base::diag::crash_report::CrashReport;
 use peer_base::diag::reason::Reason;
 
-use super::tracing::{CheckDepth, Condition, Tracing};
+use super::tracing::{CheckDepth, Condition, Tracing, TracingNote};
 
 /// A stand-in for the crash watch of a process. It detects nothing.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ impl CrashWatch {
 
     /// Returns `None`. This method describes the side effects of tracing, and this build never
     /// traces.
-    pub fn side_effect_note(&self) -> Option<String> {
+    pub fn side_effect_note(&self) -> Option<TracingNote> {
         None
     }
 

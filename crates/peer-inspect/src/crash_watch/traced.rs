@@ -16,7 +16,7 @@ use super::evidence::CrashEvidence;
 use super::handler_history::HandlerHistory;
 use super::search::HandlerSearch;
 use super::site::CrashSite;
-use super::tracing::{CheckDepth, Condition, Tracing, is_traceable};
+use super::tracing::{CheckDepth, Condition, Tracing, TracingNote, TracingSymptom, is_traceable};
 use crate::os::processes::{self, ProcessTableEntry};
 use crate::os::tracer::{self, SideEffect, Tracer};
 use crate::os::{self, Stop, StopCause};
@@ -141,12 +141,19 @@ impl CrashWatch {
     }
 
     /// Returns a note for the user if tracing may have changed the behaviour of the process.
-    pub fn side_effect_note(&self) -> Option<String> {
-        let description = match self.tracer.as_ref()?.status().side_effect? {
+    pub fn side_effect_note(&self) -> Option<TracingNote> {
+        let side_effect = self.tracer.as_ref()?.status().side_effect?;
+        let explains = match side_effect {
+            SideEffect::IgnoredSignal(_) => TracingSymptom::InterruptedCall,
+            SideEffect::ManyFaults => TracingSymptom::UnlocatedCrash,
+            SideEffect::InterruptedCall | SideEffect::ForeignWait => TracingSymptom::AnyFailure,
+        };
+
+        let description = match side_effect {
             SideEffect::IgnoredSignal(signal) => {
                 format!(
                     "it received signal {signal}, which it ignores; under tracing, even an ignored \
-                     signal can interrupt or delay a traced system call"
+                     signal can interrupt a system call"
                 )
             }
             SideEffect::ManyFaults => "tracing paused after many handled faults, so a crash in \
@@ -159,9 +166,10 @@ impl CrashWatch {
                                         traced thread, so tracing was stopped"
                 .to_owned(),
         };
-        Some(format!(
+        let text = format!(
             "the process was traced: {description}; set PEER_TRACE=0 to run it without tracing"
-        ))
+        );
+        Some(TracingNote { text, explains })
     }
 
     /// Returns the crash location of a process that has exited for `reason`, if it is known.

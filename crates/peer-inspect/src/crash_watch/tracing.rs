@@ -41,6 +41,26 @@ pub enum Condition {
     Unknown,
 }
 
+/// A note on how tracing may have changed the behaviour of a process.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TracingNote {
+    /// What has happened, and how to turn tracing off.
+    pub text: String,
+    /// The symptom beside which the note is worth reading.
+    pub explains: TracingSymptom,
+}
+
+/// What a side effect of tracing can cause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TracingSymptom {
+    /// A system call that fails with `EINTR`, although the tracer knows of no such call.
+    InterruptedCall,
+    /// A crash without a source location.
+    UnlocatedCrash,
+    /// Any failure, because a system call has had a result that it would not have had otherwise.
+    AnyFailure,
+}
+
 /// Whether an executable contains Rust code and a symbol table, and was built without a sanitizer.
 #[cfg(stacks)]
 pub fn is_traceable(program: &Path) -> bool {
