@@ -34,7 +34,7 @@ mod run_tool;
 pub(crate) mod test_activity;
 mod test_output;
 
-pub use crate::output::transcript::LiveOutputSink;
+pub use crate::output::transcript::{LiveLine, LiveOutputSink};
 pub use cargo_bin::cargo_bin;
 pub use current::{
     Entered, TestThreadHooks, allow, at_end, at_result, entered_scope, existing_scope, free_port,

@@ -235,9 +235,7 @@ fn output_of_group_nodes_is_shown_at_once() {
     let test = "nodes::of_a_group::passes";
     let shown = run(&mut groups(&["--exact", test, "--nocapture"])).passed();
     for said in ["before the first test", "in the test that passes"] {
-        let is_it = |line: &&str| {
-            line.starts_with("suite_groups-") && line.ends_with(&format!(" | {said}"))
-        };
+        let is_it = |line: &&str| *line == format!("node#1 | {said}");
         assert_eq!(
             shown.stderr.lines().filter(is_it).count(),
             1,

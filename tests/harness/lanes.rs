@@ -71,20 +71,7 @@ fn a_node_has_the_label_of_the_source_also_after_a_restart() {
 }
 
 #[test]
-fn live_output_has_the_label_and_the_name() {
-    for target in BOTH {
-        let output = fail(target, &["--nocapture"]).0.text();
-        let mut start = format!("cluster[1] {target}-lanes-prints_and_polls-");
-        if support::is_in_initial_pid_namespace() {
-            start.push_str("2-");
-        }
-        assert!(
-            output
-                .lines()
-                .any(|line| line.starts_with(&start) && line.contains(" | 2026")),
-            "{output}"
-        );
-    }
+fn live_output_in_json_has_the_label_and_the_name() {
     let (ran, ..) = fail(BOTH[0], &["--nocapture", "--format=json"]);
     let line = ran
         .stdout
@@ -99,11 +86,12 @@ fn live_output_has_the_label_and_the_name() {
 
 #[test]
 fn an_unwrapped_error_has_labels_in_every_attempt() {
-    let report = run(&mut suite(BOTH[0], &["misses_a_barrier"]))
+    let output = run(&mut suite(BOTH[0], &["misses_a_barrier"]))
         .failed()
         .text();
+    let (_, report) = output.split_once("\nfailures:\n").unwrap();
     for parts in [["`nodes[1]`", "running"], ["nodes[1]", "| idle"]] {
-        assert_eq!(lines_with(&report, &parts).len(), 2, "{parts:?}: {report}");
+        assert_eq!(lines_with(report, &parts).len(), 2, "{parts:?}: {report}");
     }
 }
 

@@ -30,5 +30,6 @@ mod runners;
 mod secrets;
 mod skips;
 mod slots;
+mod terminal;
 mod whole;
 mod wording;

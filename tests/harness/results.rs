@@ -172,31 +172,20 @@ fn ignored_tests_run_when_they_are_asked_for() {
 }
 
 #[test]
-fn nocapture_shows_what_nodes_print_with_their_names() {
-    for (test, node, said) in [
-        ("passes", "passes-", "passing"),
-        ("passes_over_tcp", "passes_over_tcp-", "by TCP"),
+fn nocapture_shows_what_nodes_print_with_their_labels() {
+    for (test, labels, said) in [
+        ("passes", &["nodes[0]", "nodes[1]"][..], "passing"),
+        ("passes_over_tcp", &["nodes[0]"], "by TCP"),
     ] {
         for ran in both(&["--exact", &format!("cases::{test}"), "--nocapture"]) {
             let ran = ran.passed();
             let said = format!("| hello from a node: {said}");
             let lines = ran.stderr.lines().filter(|line| line.contains(&said));
-            let nodes: Vec<&str> = lines
+            let mut nodes: Vec<&str> = lines
                 .map(|line| line.split_once(" | ").unwrap().0)
                 .collect();
-            assert_eq!(
-                nodes.len(),
-                if test == "passes" { 2 } else { 1 },
-                "{}",
-                ran.text()
-            );
-            assert!(
-                nodes
-                    .iter()
-                    .all(|name| name.contains(&format!("-cases-{node}"))),
-                "{nodes:?}"
-            );
-            assert!(nodes.len() == 1 || nodes[0] != nodes[1], "{nodes:?}");
+            nodes.sort_unstable();
+            assert_eq!(nodes, labels, "{}", ran.text());
         }
     }
 }

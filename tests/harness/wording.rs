@@ -166,6 +166,7 @@ fn plain(text: &str) -> String {
             ("`, ", "s ago"),
             ("` logged at ", "s"),
             ("`kill` at ", "s"),
+            ("more node); ", "s later"),
         ] {
             line = without_number(&line, before, after);
         }
@@ -178,7 +179,9 @@ fn plain(text: &str) -> String {
         // Of two nodes that crash at once, either may be named first.
         let line = line
             .replace("`node#1`", "`node#N`")
-            .replace("`node#2`", "`node#N`");
+            .replace("`node#2`", "`node#N`")
+            .replace("down: node#1", "down: node#N")
+            .replace("down: node#2", "down: node#N");
         lines.push(with_source(&without_names(&without_time(&line))));
     }
     lines.join("\n") + "\n"

@@ -233,9 +233,9 @@ async fn stubborn_servers() -> peer::Result {
 #[peer_test]
 async fn a_stop_that_needed_sigkill_is_named() {
     let why = StopEscalation::Overdue(Duration::from_secs(1));
-    let killed = |name| {
+    let killed = |name: &str| {
         WarningMessage::Killed {
-            node: format!("{name}-{ANY}"),
+            node: name.to_owned(),
             why,
             place: None,
         }

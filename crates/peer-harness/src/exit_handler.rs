@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{io_thread, threads};
+use peer_report::facts::labels::Labels;
 use peer_report::problem::Problem;
 use peer_runtime::options::Crashes;
 use peer_runtime::process::client;
@@ -286,31 +287,36 @@ fn report_scope_incidents(scope: &Scope, body_status: BodyStatus) {
         .settle(body_status.verdict_context(), must_wait);
     let summary = IncidentSummary::from_incidents(incidents, body_status);
 
-    print_warnings(summary.warnings);
+    let labels = scope.labels();
+    print_warnings(summary.warnings, &labels);
     if let Some(problem) = summary.problem {
-        print_and_fail_run(problem);
+        print_and_fail_run(problem, &labels);
     }
 }
 
 /// Like [`report_scope_incidents`], for the servers of the shared functions that were used.
 fn report_fixture_incidents() {
     let CheckReply {
-        failures, warnings, ..
+        failures,
+        warnings,
+        labels,
+        ..
     } = used_fixtures::check_remaining_incidents();
-    print_warnings(warnings);
+    print_warnings(warnings, &labels);
     for problem in failures.iter().filter_map(|failure| failure.problem()) {
-        print_and_fail_run(problem);
+        print_and_fail_run(problem, &labels);
     }
 }
 
-fn print_warnings(warnings: Vec<String>) {
+fn print_warnings(warnings: Vec<String>, labels: &Labels) {
     for line in warnings {
-        report::print_note(NO_TEST, &RunNote::Warning(line));
+        report::print_note(NO_TEST, &RunNote::warning(&line, labels));
     }
 }
 
-fn print_and_fail_run(problem: Problem) {
+fn print_and_fail_run(problem: Problem, labels: &Labels) {
     let print_failure = |text: &str| {
+        let text = labels.replace_names_for_terminal(text);
         let line = format!("{text}; no test expected this, so the run fails");
         report::print_note(NO_TEST, &RunNote::Problem(line));
     };

@@ -20,7 +20,7 @@ use crate::options::{EnvValue, Exec, StartOptions, restart};
 use crate::process::client::SpawnRequest;
 use crate::process::{launch, release};
 use crate::state::handle::{self, LaunchSpec, OwningScope, ScopeMembership};
-use crate::state::{nickname, own_files};
+use crate::state::own_files;
 use crate::verdicts::owner::PeerEvent;
 
 /// Builds the launch specification for the first start of a peer. `given` holds the options as the
@@ -47,8 +47,11 @@ pub(crate) async fn for_first_start(
 
     let location = HostLocation::from_options(&options);
     let id = owner.names().get_or_assign(&name, location.as_ref(), label);
-    if let Some(label) = display_label(&id, &name, &options.given) {
-        owner.on_event(&id.name, PeerEvent::Labelled(&label));
+    // Any other peer gets its label once it has a process. Until then no report lists it, so a
+    // label would hide its name.
+    if let Some(label) = &id.label {
+        let nickname = label;
+        owner.on_event(&id.name, PeerEvent::Named { id: &id, nickname });
     }
 
     prepare_directories(&mut options, &*owner, &name, &id, location.as_ref()).await?;
@@ -116,18 +119,6 @@ async fn prepare_directories(
         options.current_dir = Some(owner.make_dir(&id.name)?);
     }
     Ok(())
-}
-
-/// Returns the peer's label. A peer with neither a label nor a name that its user has chosen is
-/// labelled with the name of its program.
-fn display_label(id: &NodeId, name: &str, options: &StartOptions) -> Option<Arc<str>> {
-    if let Some(label) = &id.label {
-        return Some(Arc::clone(label));
-    }
-    if unique_name::chosen_part(name).is_some() {
-        return None;
-    }
-    nickname::program_name(options).map(Arc::from)
 }
 
 /// Builds the launch specification for a restart with changed options. `old` is the peer's previous

@@ -52,7 +52,7 @@ pub fn console(input: &[u8]) -> bool {
 /// this checks that the pieces add up to the original line.
 fn check_lines(text: &[u8], max_line_bytes: usize, mut read_sizes: ReadSizes) {
     // The displayed lines are discarded. The check reads them from the log, which has no limit.
-    let console = Transcript::with_limits(Some(Arc::new(|_, _| {})), max_line_bytes, usize::MAX);
+    let console = Transcript::with_limits(Some(Arc::new(|_| {})), max_line_bytes, usize::MAX);
     let print = |node, bytes| {
         console.add_output(
             node,

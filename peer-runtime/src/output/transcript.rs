@@ -11,9 +11,11 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use peer_base::diag::node_id::NodeId;
 use peer_base::text::{own_name, secrets};
 use peer_base::util::mutex::Mutex;
 use peer_node::node::extension::CONSOLE_PREFIX;
+use peer_report::facts::labels::Labels;
 use peer_report::facts::line::{Line, LineKind};
 
 use super::excerpt::JournalExcerpt;
@@ -24,9 +26,19 @@ use crate::util::bounded_log::BoundedLog;
 #[cfg(test)]
 mod tests;
 
-/// A callback that displays a console line immediately, and must not block. Its arguments are the
-/// node's label and the line.
-pub type LiveOutputSink = Arc<dyn Fn(Option<Arc<str>>, String) + Send + Sync>;
+/// A callback that displays a console line immediately, and must not block.
+pub type LiveOutputSink = Arc<dyn Fn(LiveLine) + Send + Sync>;
+
+/// A console line that is displayed as it arrives.
+#[derive(Debug)]
+pub struct LiveLine {
+    /// The name of the node, or an empty string if the line belongs to no node.
+    pub node: String,
+    /// What reports call the node, unless they use its name.
+    pub label: Option<String>,
+    /// The line without its line break.
+    pub text: String,
+}
 
 /// The memory limit, in bytes, for the lines of a report. A read without a line break costs as much
 /// as a line.
@@ -57,8 +69,7 @@ enum TranscriptDestination {
 struct TranscriptState {
     /// Makes the lines that are displayed at once.
     live_splitters: NodeLineSplitters,
-    /// The label of each node that has one.
-    labels: HashMap<String, Arc<str>>,
+    labels: Labels,
     log: BoundedLog<TranscriptEntry>,
     /// How many lines the log has received, including those that it has dropped.
     total_lines: usize,
@@ -168,7 +179,7 @@ impl Transcript {
     ) -> Self {
         let state = Mutex::new(TranscriptState {
             live_splitters: NodeLineSplitters::new(max_line_bytes),
-            labels: HashMap::new(),
+            labels: Labels::default(),
             log: BoundedLog::new(max_log_bytes),
             total_lines: 0,
             is_muted: false,
@@ -180,11 +191,19 @@ impl Transcript {
         }
     }
 
-    pub(crate) fn set_label(&self, node: &str, label: &Arc<str>) {
-        self.state
-            .lock()
-            .labels
-            .insert(node.to_owned(), Arc::clone(label));
+    /// Gives a peer its label. Outside a test, peers go by their names.
+    pub(crate) fn label_peer(&self, id: &NodeId, nickname: &str) {
+        if !matches!(self.destination, TranscriptDestination::Stderr) {
+            self.state.lock().labels.add(id, nickname);
+        }
+    }
+
+    pub(crate) fn add_labels(&self, labels: &Labels) {
+        self.state.lock().labels.extend(labels);
+    }
+
+    pub(crate) fn labels(&self) -> Labels {
+        self.state.lock().labels.clone()
     }
 
     /// Appends output from `node`, and shows each line that is now complete.
@@ -276,8 +295,11 @@ impl Transcript {
                 // Split even while muted, to keep track of the incomplete lines.
                 splitters.push(node, &content, bytes, &mut |node, _, line| {
                     if is_shown {
-                        let label = state.labels.get(node).cloned();
-                        show(label, format!("{node} | {}", String::from_utf8_lossy(line)));
+                        show(LiveLine {
+                            node: node.to_owned(),
+                            label: state.labels.get(node).map(str::to_owned),
+                            text: String::from_utf8_lossy(line).into_owned(),
+                        });
                     }
                 });
             }

@@ -29,7 +29,7 @@ use crate::verdicts::owner::{ObjectDrop, PeerEvent, PeerEventSink, PeerOwner};
 impl PeerEventSink for Scope {
     fn on_event(&self, name: &str, event: PeerEvent<'_>) {
         match event {
-            PeerEvent::Labelled(label) => self.0.transcript.set_label(name, label),
+            PeerEvent::Named { id, nickname } => self.0.transcript.label_peer(id, nickname),
             PeerEvent::Console(bytes, stored) => self.0.transcript.add_output(name, bytes, stored),
             PeerEvent::ConsoleEnd => self.0.transcript.flush_node(name),
             PeerEvent::Note(text) => self.0.transcript.add_note(name, text),

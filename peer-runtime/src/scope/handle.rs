@@ -108,11 +108,16 @@ impl Scope {
         listener: CrashListener,
         groups: Vec<Self>,
     ) -> Self {
+        let transcript = Transcript::for_test(live_output);
+        if let Some(group) = groups.last() {
+            transcript.add_labels(&group.labels());
+        }
+
         let resources = ScopeResources::new(Some(&name), run_leader_pid);
         Self::new(
             name,
             node::route::new_mailboxes(),
-            Transcript::for_test(live_output),
+            transcript,
             Some(listener),
             resources,
             groups,

@@ -3,8 +3,7 @@
 //!
 //! Peers and nodes do not depend on scopes. They reach their owner only through these traits.
 
-use std::sync::Arc;
-
+use peer_base::diag::node_id::NodeId;
 use peer_base::diag::reason::Reason;
 use peer_node::api::barrier::BarrierGate;
 use peer_node::api::mailbox::{DeliveryProblem, MailboxMessage};
@@ -22,8 +21,9 @@ pub trait PeerEventSink: Send + Sync {
 }
 
 pub enum PeerEvent<'a> {
-    /// The peer is about to start, and has this label.
-    Labelled(&'a Arc<str>),
+    /// The peer is starting, and has this identity. Without a label, reports call it by its
+    /// `nickname`.
+    Named { id: &'a NodeId, nickname: &'a str },
     /// The peer printed these bytes, which its journal has stored.
     Console(&'a [u8], JournalExcerpt),
     /// The peer's output has ended.

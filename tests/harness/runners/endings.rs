@@ -45,7 +45,7 @@ fn crashing(tests: &[&str]) -> Ran {
     );
     ran.says(&["three are a quorum", " | hello from a node\n"]);
     assert_eq!(
-        ran.text().matches("three are a quorum").count(),
+        ran.text().matches("\n  three are a quorum\n").count(),
         1,
         "{}",
         ran.text()

@@ -114,11 +114,10 @@ fn any_bytes_may_be_printed() {
     let ran = run(&mut driven!("driven_bytes")).passed();
     for connection in ["stdio", "tcp"] {
         for end in ENDS {
-            let node = format!("{connection}-{end}-");
+            let node = format!("{connection}-{end} | ");
             // The output of one node, without its name.
             let lines: Vec<&str> = (ran.stderr.split('\n'))
-                .filter(|line| line.starts_with(&node))
-                .filter_map(|line| Some(line.split_once(" | ")?.1))
+                .filter_map(|line| line.strip_prefix(&node))
                 .collect();
             let at = |text: &str| {
                 let found = lines.iter().position(|line| line.starts_with(text));

@@ -183,7 +183,7 @@ async fn the_whole_console_arrives_in_order() -> peer::Result {
             .map(|line| line.split_once(" | ").unwrap().1)
             .collect::<Vec<_>>()
     };
-    let turns = of("turns-");
+    let turns = of("turns");
     assert_eq!(turns.len(), 20_000);
     for (number, line) in turns.iter().enumerate() {
         let number = number % 10_000;
@@ -192,7 +192,7 @@ async fn the_whole_console_arrives_in_order() -> peer::Result {
             format!("{} {number}", if number % 2 == 0 { "out" } else { "err" })
         );
     }
-    let long = of("long-").concat();
+    let long = of("long").concat();
     assert_eq!(long.len(), 2 * ((1 << 20) + 1));
     assert_eq!(long.matches('!').count(), 2);
     assert!(long.ends_with('!'));

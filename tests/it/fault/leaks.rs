@@ -105,7 +105,7 @@ fn leaks_are_reported() {
     };
     says(
         line,
-        &["driven_leak_is_reported`", "it-fault-leaks", "`sleep 1000`"],
+        &["driven_leak_is_reported`", "(leak): node: ", "`sleep 1000`"],
     );
 
     let ran = captured("driven_leak_is_reported_with_a_failure").failed();

@@ -7,5 +7,6 @@ mod evidence;
 mod hanging;
 mod lanes;
 mod secrets;
+mod terminal;
 
 peer::main!();

@@ -4,4 +4,6 @@
 mod evidence;
 mod hanging;
 mod lanes;
+mod plain;
 mod secrets;
+mod terminal;

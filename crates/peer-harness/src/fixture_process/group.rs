@@ -21,6 +21,7 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::Duration;
 
 use peer_base::util::{io_thread, threads};
+use peer_report::facts::labels::Labels;
 use peer_report::problem::Problem;
 use peer_runtime::process::run_identity::RunIdentity;
 use peer_runtime::scope::{self, Scope, ScopeEndReason};
@@ -407,7 +408,9 @@ impl GroupFixtureProcess<'_> {
         // This is the last check, so no incident can be left for later.
         let must_wait = |_: &_| false;
         let mut incidents = Vec::new();
+        let mut labels = Labels::default();
         for scope in scope::remaining_scopes() {
+            labels.extend(&scope.labels());
             incidents.extend(scope.incidents().settle(VerdictContext::Test, must_wait));
         }
 
@@ -415,7 +418,7 @@ impl GroupFixtureProcess<'_> {
         for warning in summary.warnings {
             self.hooks
                 .sink
-                .send_note(&self.init.path(), RunNote::Warning(warning));
+                .send_note(&self.init.path(), RunNote::warning(&warning, &labels));
         }
         if let Some(problem) = summary.problem {
             self.hooks.report_init_problem(self.init, problem);

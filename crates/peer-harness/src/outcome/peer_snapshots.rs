@@ -17,6 +17,7 @@ use peer_inspect::{InspectionBudget, RemoteFunctionPaths, Stacks, UnfinishedCall
 use peer_node::protocol::registry;
 use peer_report::cause::evidence::MissedBarrier;
 use peer_report::facts::description::PeerDescription;
+use peer_report::facts::labels::Labels;
 use peer_report::facts::place::{Place, RunningFunction};
 use peer_report::facts::timeline::BandSpan;
 use peer_report::foreign::client_errors::mentions_timeout;
@@ -38,6 +39,8 @@ pub(crate) struct PeerSnapshots {
     /// When the attempt began.
     pub(crate) attempt_started_at: Option<Instant>,
     pub(crate) own: Vec<PeerSnapshot>,
+    /// The labels that the peers have in live output.
+    pub(crate) labels: Labels,
     /// The barriers at which the test itself waited, and for how long.
     pub(crate) barrier_waits: Vec<String>,
     /// The peers of the groups around the test.
@@ -142,6 +145,7 @@ impl PeerSnapshots {
             attempt_started_at: Some(scope.started_at()),
             barrier_waits: scope.barriers().describe_own_waits(),
             own: scope.peer_snapshots(),
+            labels: scope.labels(),
             of_groups,
             shared: scope.shared_peer_snapshots(),
             fault_bands: scope.fault_bands(),

@@ -236,7 +236,7 @@ fn run_cleanups(scope: &Scope, verdict: CleanupVerdict) {
 
 fn print_warnings(scope: &Scope, lines: Vec<String>) {
     for line in lines {
-        report::print_note(scope.name(), &RunNote::Warning(line));
+        report::print_note(scope.name(), &RunNote::warning(&line, &scope.labels()));
     }
 }
 
@@ -451,7 +451,7 @@ impl EndedTest {
             report.withdraw();
         }
         if runner::is_nextest() {
-            report::print_muted(&self.scope.output_so_far());
+            report::print_muted(&self.scope.output_so_far(), &self.scope.labels());
         }
     }
 

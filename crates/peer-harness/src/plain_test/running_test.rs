@@ -339,7 +339,10 @@ impl ReturnedTest {
 /// Ends the test's scope because a linked peer went down. The thread of a plain test cannot be
 /// stopped. But once the scope has ended, the operations that the thread is waiting for fail.
 fn end_scope_after_crash(listener_state: &Mutex<CrashListenerState>, test: &str, report: String) {
-    let note = format!("a linked peer went down, so the run fails: {report}");
+    let scope = listener_state.lock().scope.clone();
+    let labels = scope.as_ref().map(Scope::labels).unwrap_or_default();
+    let exit = labels.replace_names_for_terminal(&report);
+    let note = format!("a linked peer went down, so the run fails: {exit}");
     report::live_sink().send_note(test, RunNote::Problem(note));
     exit_handler::fail_run();
 
@@ -375,6 +378,7 @@ fn end_scope_and_collect(
         failures: fixture_evidence,
         warnings: fixture_warnings,
         output_tails: fixture_tails,
+        ..
     } = used_fixtures::check_incidents(&scope);
     let final_listener_state = std::mem::take(&mut *listener_state.lock());
     // The first of these fails the run: the crash that has ended the scope, an incident of the

@@ -130,7 +130,6 @@ fn outcome_at_exit(running: &RunningAttempt, reason: &str) -> AttemptOutcome {
         PeerSnapshots::capture(scope),
     );
 
-    outcome.attempt.labels = scope.labels();
     outcome.attempt.output =
         scope.collect_output(scope.enclosing_scopes(), OutputCollection::Interim);
     outcome.attempt.directory = scope.directory();

@@ -118,9 +118,7 @@ impl LibtestReporter {
 
     pub(crate) fn handle_event(&mut self, event: RunEvent) {
         match event {
-            RunEvent::Output { label, line, .. } => {
-                self.print_live_line(&notes::render_live_line(label.as_deref(), &line));
-            }
+            RunEvent::Output(output) => self.print_live_line(&notes::render_live_output(&output)),
             RunEvent::OutputDropped { lines } => {
                 stderr::print(&format!("[peer] {}", notes::describe_dropped_lines(lines)))
             }
@@ -220,7 +218,7 @@ impl LibtestReporter {
     /// Prints the lines of output that were not shown live.
     fn print_unshown_output(&mut self, attempt: &Attempt) {
         for line in attempt.output.iter().filter(|line| !line.is_shown) {
-            let text = notes::render_live_line(attempt.labels.get(&line.node), &line.to_string());
+            let text = notes::render_logged_line(line, &attempt.labels);
             self.print(Palette::Plain, &text);
         }
     }

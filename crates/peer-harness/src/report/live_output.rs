@@ -35,9 +35,7 @@ pub(crate) fn sink() -> &'static EventSink {
 
 fn print(event: RunEvent) {
     match event {
-        RunEvent::Output { label, line, .. } => {
-            stderr::print(&notes::render_live_line(label.as_deref(), &line))
-        }
+        RunEvent::Output(output) => stderr::print(&notes::render_live_output(&output)),
         RunEvent::OutputDropped { lines } => {
             stderr::print(&format!("[peer] {}", notes::describe_dropped_lines(lines)))
         }

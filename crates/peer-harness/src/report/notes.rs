@@ -1,9 +1,12 @@
 //! Renders notes. `activity` renders the status of long-running tests and hooks.
 
+use peer_report::facts::labels::Labels;
+use peer_report::facts::line::Line;
 use peer_report::render::result::describe_blocked_thread;
+use peer_runtime::scope::LiveLine;
 
 use crate::declare::Hook;
-use crate::event::{RunNote, UnitKind};
+use crate::event::{RunNote, UnitKind, UnitOutput};
 
 #[cfg(feature = "harness")]
 mod activity;
@@ -37,12 +40,34 @@ pub(crate) fn render_note(name: &str, note: &RunNote) -> String {
     }
 }
 
-/// Prefixes a line of live output with its node's label. The line keeps the node name, because
-/// concurrent tests use the same labels.
-pub(crate) fn render_live_line(label: Option<&str>, line: &str) -> String {
-    match label {
-        Some(label) => format!("{label} {line}"),
-        None => line.to_owned(),
+/// Renders a line of live output as `nodes[1] | text`. Among the lines of other tests, the name of
+/// its test comes first.
+pub(crate) fn render_live_output(output: &UnitOutput) -> String {
+    let line = render_live_line(&output.line);
+    if output.is_among_others {
+        format!("{} {line}", output.name)
+    } else {
+        line
+    }
+}
+
+/// Prefixes a line with its node's label, or else with its node's name.
+pub(crate) fn render_live_line(line: &LiveLine) -> String {
+    let node = line.label.as_deref().unwrap_or(&line.node);
+    prefix_with_node(node, &line.text)
+}
+
+/// Renders a logged line as if it were live.
+pub(crate) fn render_logged_line(line: &Line, labels: &Labels) -> String {
+    let node = labels.get(&line.node).unwrap_or(&line.node);
+    prefix_with_node(node, &line.text)
+}
+
+fn prefix_with_node(node: &str, text: &str) -> String {
+    if node.is_empty() {
+        text.to_owned()
+    } else {
+        format!("{node} | {text}")
     }
 }
 

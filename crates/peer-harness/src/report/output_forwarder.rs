@@ -38,8 +38,8 @@ impl OutputForwarder {
 
     pub(crate) fn output_callback(&self) -> LiveOutputSink {
         let sender = self.sender.clone();
-        Arc::new(move |label, line| {
-            let line = notes::render_live_line(label.as_deref(), &line);
+        Arc::new(move |line| {
+            let line = notes::render_live_line(&line);
             // A send fails only after the test has ended.
             let _ = sender.send(ForwarderMessage::Line(line));
         })

@@ -8,6 +8,7 @@ use std::thread::{self, ThreadId};
 
 use peer_base::text::sanitize;
 use peer_base::util::mutex::Mutex;
+use peer_report::facts::labels::Labels;
 use peer_report::facts::line::{Line, LineKind};
 use peer_report::problem::Problem;
 use peer_report::render::palette::Palette;
@@ -106,8 +107,8 @@ impl PlainTestReport {
             // Both times count from the start of the test.
             let is_after_failure = line.at > attempt.took;
             if is_after_failure && line.kind == LineKind::Output {
-                let label = attempt.labels.get(&line.node);
-                text.push_str(&notes::render_live_line(label, &format!("{line}\n")));
+                text.push_str(&notes::render_logged_line(line, &attempt.labels));
+                text.push('\n');
             }
         }
         if text.is_empty() {
@@ -212,11 +213,11 @@ pub(crate) fn print_all_postponed() {
 
 /// Prints the lines of peers that were held back from the live output, because their test has
 /// passed after all.
-pub(crate) fn print_muted(output: &[Line]) {
+pub(crate) fn print_muted(output: &[Line], labels: &Labels) {
     for line in output {
         let is_from_peer = !line.node.is_empty();
         if !line.is_shown && is_from_peer {
-            stderr::print(&line.to_string());
+            stderr::print(&notes::render_logged_line(line, labels));
         }
     }
 }

@@ -172,8 +172,8 @@ impl RunReporter {
         let reports_output_as_json = matches!(self.format_reporter, FormatReporter::Json);
         match event {
             // With `--format json`, the last arm passes the output on as an event.
-            RunEvent::Output { label, line, .. } if !reports_output_as_json => {
-                let line = notes::render_live_line(label.as_deref(), &line);
+            RunEvent::Output(output) if !reports_output_as_json => {
+                let line = notes::render_live_output(&output);
                 self.terminal.print_to_stderr(&line);
             }
             RunEvent::OutputDropped { lines } => {

@@ -115,7 +115,7 @@ pub(super) fn run(
         &mut outcome,
         conclusion,
         shared_incidents.warnings,
-        add_note,
+        |warning| add_note(RunNote::warning(warning, &scope.labels())),
     );
     // The failure of a shared server replaces a pass or a skip, but not the test's own failure.
     if classify_end(test, &outcome) == BodyStatus::Failed {
@@ -220,7 +220,6 @@ fn run_body(
     }
 
     let mut outcome = AttemptOutcome::new(problem, took, worker.take_peers());
-    outcome.attempt.labels = worker.scope().labels();
     if failed_at.is_some()
         && let Some(problem) = &outcome.attempt.problem
         && problem.may_have_cause()
@@ -498,7 +497,7 @@ fn apply_incidents(
     outcome: &mut AttemptOutcome,
     conclusion: ScopeConclusion,
     shared_warnings: Vec<String>,
-    add_note: impl Fn(RunNote),
+    print_warning: impl Fn(&str),
 ) {
     // Without its network switch, the test could not work. So that loss replaces even the test's
     // own failure, which is kept as a comment.
@@ -517,7 +516,7 @@ fn apply_incidents(
 
     for warning in summary.warnings.into_iter().chain(shared_warnings) {
         if status != BodyStatus::Failed {
-            add_note(RunNote::Warning(warning.clone()));
+            print_warning(&warning);
         }
         // Also add a comment, because JSON and JUnit reports contain comments but not notes.
         outcome.attempt.comments.push(warning);

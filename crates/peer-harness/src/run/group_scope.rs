@@ -173,7 +173,10 @@ impl GroupScope {
         let incidents = scope.incidents().settle(VerdictContext::Test, must_wait);
         let summary = IncidentSummary::from_incidents(incidents, BodyStatus::Passed);
         for warning in summary.warnings {
-            sink.send_note(hook_path, RunNote::Warning(warning));
+            sink.send_note(
+                hook_path,
+                RunNote::warning(&warning, &self.scope().labels()),
+            );
         }
 
         if let Some(crash) = self.take_crash() {
@@ -258,7 +261,10 @@ impl GroupScope {
             .incidents;
         let summary = IncidentSummary::from_incidents(incidents, init_status);
         for warning in summary.warnings {
-            sink.send_note(hook_path, RunNote::Warning(warning));
+            sink.send_note(
+                hook_path,
+                RunNote::warning(&warning, &self.scope().labels()),
+            );
         }
 
         let problem = summary.problem?;

@@ -393,7 +393,7 @@ impl Scheduler<'_> {
         let output_sink = options.persistent_group_sink.as_ref().unwrap_or(self.sink);
         let live_output = options
             .has_live_output
-            .then(|| output_sink.output_callback(hook_path));
+            .then(|| output_sink.hook_output_callback(hook_path));
         self.hook_runner().open_group(
             plan,
             &context.inherited,

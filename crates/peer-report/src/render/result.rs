@@ -293,7 +293,7 @@ fn render_cause(cause: &Cause, attempt: &Attempt, length: ReportLength) -> Strin
 
     let text = attempt
         .labels
-        .replace_names(&cause.clone().shortened().to_string());
+        .replace_names_for_terminal(&cause.clone().shortened().to_string());
     locations_to_quote(attempt)
         .iter()
         .find_map(|location| source_code::insert_code(&text, location, &attempt.bundle.sources))
@@ -355,7 +355,8 @@ fn collect_details<'a>(
     details.comments = collect_comments(report, last, diagnosis);
     if length == ReportLength::Brief {
         for comment in &mut details.comments {
-            *comment = backtraces::shorten(comment);
+            let shortened = backtraces::shorten(comment);
+            *comment = last.labels.replace_names_for_terminal(&shortened);
         }
     }
     details

@@ -28,7 +28,8 @@ fn texts(lines: &[Line]) -> Vec<String> {
 fn a_report_has_the_lines_that_were_shown_live() {
     let shown = Arc::new(Mutex::new(Vec::new()));
     let screen = Arc::clone(&shown);
-    let transcript = Transcript::for_test(Some(Arc::new(move |_, line| screen.lock().push(line))));
+    let show = move |line: LiveLine| screen.lock().push(format!("{} | {}", line.node, line.text));
+    let transcript = Transcript::for_test(Some(Arc::new(show)));
     let [a, b] = ["a", "b"].map(|node| printer(&transcript, node, Journal::default()));
 
     a(OutputSource::Console, "one\ntw");

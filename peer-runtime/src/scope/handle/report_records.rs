@@ -120,9 +120,14 @@ impl Scope {
         self.0.peers.all()
     }
 
-    /// The labels of the peers that were started in the scope.
+    /// The labels of the peers that were started in the scope or in its groups.
     pub fn labels(&self) -> Labels {
-        Labels::new(self.0.names.all())
+        self.0.transcript.labels()
+    }
+
+    /// Adds the labels of peers that the scope uses and does not own.
+    pub fn add_labels(&self, labels: &Labels) {
+        self.0.transcript.add_labels(labels);
     }
 
     /// When the scope began.

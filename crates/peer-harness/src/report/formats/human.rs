@@ -1,9 +1,10 @@
 //! The text report. It prints result lines in the format of stock libtest, which tools also parse,
-//! and then the failures.
+//! each failure with its reason in one line, and then the reports of the failures.
 
 use std::collections::HashSet;
 use std::fmt::Write;
 
+use peer_base::text::truncate;
 use peer_report::phrases::format_seconds;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::{RenderedReport, describe_round, format_verdict};
@@ -22,6 +23,9 @@ const TERSE_COLUMNS: usize = 88;
 /// By how many spaces the failed attempts of a flaky test are indented below its name.
 const FLAKY_ATTEMPT_INDENT: usize = 8;
 
+/// The maximum length of the reason that follows the result line of a failure.
+const MAX_REASON_BYTES: usize = 500;
+
 /// Printed at the first interrupt.
 const INTERRUPTED_MESSAGE: &str = "\ninterrupted: stopping the running tests\n";
 
@@ -30,6 +34,8 @@ pub(crate) struct HumanReporter {
     /// Whether to print one character for each test instead of one line.
     terse: bool,
     shows_times: bool,
+    /// Whether the reason of a failure follows its result. Nextest shows the reason by itself.
+    shows_reasons: bool,
     test_count: usize,
     terse_characters: usize,
     failures: Vec<RenderedFailure>,
@@ -48,6 +54,7 @@ impl HumanReporter {
         Self {
             terse: settings.format == ReportFormat::Terse,
             shows_times: settings.report_time,
+            shows_reasons: !settings.under_nextest,
             ..Self::default()
         }
     }
@@ -103,6 +110,10 @@ impl HumanReporter {
         }
 
         if report.verdict.fails() {
+            if self.shows_reasons {
+                self.print_reason(result, terminal);
+            }
+
             let text = verbosity::render_for_terminal(report).failure_text(palette);
             self.failures.push(RenderedFailure {
                 name: name.clone(),
@@ -115,6 +126,24 @@ impl HumanReporter {
             let text = format!("    {name} (passed on attempt {attempt})\n{earlier}");
             self.flaky.push(text);
         }
+    }
+
+    /// Says in one line why a test has failed, because its report comes only after the last test.
+    fn print_reason(&mut self, result: &RenderedReport<'_>, terminal: &mut Terminal) {
+        if !self.terse_characters.is_multiple_of(TERSE_COLUMNS) {
+            terminal.print("\n");
+            self.terse_characters = 0;
+        }
+
+        let labels = &result.last_attempt.labels;
+        let reason = labels.replace_names_for_terminal(&result.headline);
+        let beginning = truncate::prefix(&reason, MAX_REASON_BYTES);
+        let ellipsis = if beginning.len() < reason.len() {
+            " .."
+        } else {
+            ""
+        };
+        terminal.print(&format!("    {beginning}{ellipsis}\n"));
     }
 
     fn result_line(&self, result: &RenderedReport<'_>, palette: Palette) -> String {

@@ -4,7 +4,7 @@ use peer_report::json::object::JsonObject;
 use peer_report::json::result_json;
 
 use crate::declare::Test;
-use crate::event::{RunEvent, RunSummary};
+use crate::event::{RunEvent, RunSummary, UnitOutput};
 use crate::report::message::ReporterMessage;
 use crate::report::notes::{NodeActivity, unit_kind_name};
 use crate::report::settings::ReportFormat;
@@ -33,11 +33,11 @@ pub(crate) fn print(message: &ReporterMessage<'_>, terminal: &mut Terminal) {
                 .with("of_slots", wait.total)
         }
         ReporterMessage::Event(RunEvent::Interrupted) => JsonObject::event("suite", "interrupted"),
-        ReporterMessage::Event(RunEvent::Output { name, label, line }) => {
+        ReporterMessage::Event(RunEvent::Output(UnitOutput { name, line, .. })) => {
             JsonObject::event("output", "line")
                 .with("name", &**name)
-                .with("text", line.as_str())
-                .with_some("label", label.as_deref())
+                .with("text", format!("{} | {}", line.node, line.text))
+                .with_some("label", line.label.as_deref())
         }
         ReporterMessage::Event(RunEvent::CampaignUpdated(campaign)) => campaign.to_json(),
         ReporterMessage::Event(RunEvent::RunFinished(summary)) => run_finished(summary),

@@ -1,8 +1,8 @@
 //! Renders the status of long-running tests and hooks.
 
 use std::fmt::Write;
-use std::sync::Arc;
 
+use peer_report::facts::labels::Labels;
 use peer_runtime::scope::Scope;
 use peer_runtime::snapshot::PeerSnapshot;
 
@@ -17,18 +17,18 @@ pub(crate) struct AttemptActivity {
 
 pub(crate) struct NodeActivity {
     pub(crate) name: String,
-    pub(crate) label: Option<Arc<str>>,
+    pub(crate) label: Option<String>,
     pub(crate) state: String,
     /// A description of the node's state and its current activity.
     pub(crate) doing: String,
 }
 
 impl NodeActivity {
-    fn from_snapshot(peer: &PeerSnapshot) -> Self {
+    fn from_snapshot(peer: &PeerSnapshot, labels: &Labels) -> Self {
         let description = peer.description();
         Self {
             name: description.node,
-            label: description.id.label,
+            label: labels.get(peer.name()).map(str::to_owned),
             state: description.state,
             doing: peer.activity_summary(),
         }
@@ -38,13 +38,13 @@ impl NodeActivity {
 impl AttemptActivity {
     pub(crate) fn capture(running: &RunningAttempt) -> Self {
         let scope = &running.scope;
+        let labels = scope.labels();
         let nodes = scope
             .self_and_enclosing()
             .flat_map(Scope::peer_snapshots)
-            .map(|peer| NodeActivity::from_snapshot(&peer))
+            .map(|peer| NodeActivity::from_snapshot(&peer, &labels))
             .collect();
 
-        let labels = scope.labels();
         let waits = scope.barriers().describe_own_waits();
         let barriers = waits
             .iter()
@@ -61,12 +61,8 @@ impl AttemptActivity {
         }
 
         for node in &self.nodes {
-            let label = node
-                .label
-                .as_ref()
-                .map(|label| format!("{label} "))
-                .unwrap_or_default();
-            let _ = writeln!(text, "  {label}{}: {}", node.name, node.doing);
+            let name = node.label.as_ref().unwrap_or(&node.name);
+            let _ = writeln!(text, "  {name}: {}", node.doing);
         }
         text
     }
