@@ -25,7 +25,7 @@ fn parse(text: String) -> Result<u32, Box<dyn Error + Send + Sync>> {
 async fn closures_and_functions_run_in_the_node(nodes: Nodes) -> peer::Result {
     let node = &nodes[0];
 
-    assert_eq!(node.call(|| std::process::id(), ()).timeout(LONG).await?, node.os_pid().unwrap());
+    assert_eq!(node.call(async || std::process::id(), ()).timeout(LONG).await?, node.os_pid().unwrap());
     assert_eq!(node.call(|a: u32, b: u32| a + b, (1, 2)).timeout(LONG).await?, 3);
     assert_eq!(node.call(async |text: String| text.len(), ("tea".to_owned(),)).timeout(LONG).await?, 3);
     assert_eq!(node.call(first::<char>, (vec!['a', 'b'],)).timeout(LONG).await?, Some('a'));

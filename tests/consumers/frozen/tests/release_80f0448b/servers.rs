@@ -69,8 +69,8 @@ async fn the_kind_of_an_error_names_the_step() {
     assert_eq!(error.kind(), ErrorKind::NotInstalled);
 }
 
-fn _a_helper_takes_any_tool<Form>(tool: impl MigrationTool<Form>) -> Postgres {
-    postgres().locale("en-US").migrate_with(tool).migrate_with(&psql(SCHEMA)).migrate_with(|_: &str| {})
+fn _a_helper_takes_any_tool<Form>(tool: impl MigrationTool<Form>, command: &Command) -> Postgres {
+    postgres().locale("en-US").migrate_with(tool).migrate_with(command).migrate_with(|_: &str| {})
 }
 
 fn _kinds() -> [impl Copy + Debug + Eq + Hash + Send + Sync; 10] {
