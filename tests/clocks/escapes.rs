@@ -189,7 +189,7 @@ async fn what_does_not_follow_a_skip_has_its_own_warning_and_is_a_fact_of_a_fail
         );
     }
     let report = ran("fails").failed().text();
-    let (_, after_failure) = report.split_once("no alarm rang").unwrap();
+    let (_, after_failure) = report.split_once("  no alarm rang").unwrap();
     let (facts, rest) = after_failure.split_once("\n\n").unwrap();
     says(facts, &[&escapes[..], &["file times stay real"]].concat());
     assert_eq!(rest.matches(": skip_clock 1h\n").count(), 1, "{report}");

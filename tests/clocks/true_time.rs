@@ -204,7 +204,7 @@ async fn what_stays_behind_is_a_fact_of_a_failure() {
     let report = run(driven!("leaves_behind").env("CASE", "fails"))
         .failed()
         .text();
-    let (_, after_failure) = report.split_once("the session has not expired").unwrap();
+    let (_, after_failure) = report.split_once("  the session has not expired").unwrap();
     let (facts, _) = after_failure.split_once("\n\n").unwrap();
     says(facts, &["shared server", "warehouse"]);
 }

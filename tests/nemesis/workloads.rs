@@ -385,8 +385,9 @@ async fn a_history_is_checked_although_its_test_failed_earlier() {
         .text();
     let [(bundle, summary)] = bundles(&folder);
     let violation = summary["violation"].as_str().unwrap();
+    let (_, failures) = output.split_once("\nfailures:\n").unwrap();
     for report in [
-        output,
+        failures.to_owned(),
         text(bundle.join("report.txt")),
         summary["cause"].as_str().unwrap().to_owned(),
     ] {
