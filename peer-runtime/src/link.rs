@@ -1,7 +1,7 @@
 //! The origin's end of a control connection: the handshake, the queue of outgoing frames, the
 //! progress of the incoming streams, and the calls in flight. It runs on the I/O thread.
 //!
-//! It may use `options` and `process`. The messages belong to `peer-node`, and `calls` acts on them.
+//! It may use `options` and `output`. The messages belong to `peer-node`, and `calls` acts on them.
 
 pub mod call_name;
 pub(crate) mod handshake;

@@ -13,5 +13,6 @@ pub(crate) mod journal;
 pub(crate) mod line;
 pub(crate) mod line_reader;
 pub(crate) mod line_splitter;
+pub(crate) mod progress;
 pub(crate) mod tail;
 pub(crate) mod transcript;

@@ -1,7 +1,7 @@
 //! Tells whether a handle to a database has outlived its test.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -14,11 +14,30 @@ pub(super) struct Hold {
     is_serialized: Arc<AtomicBool>,
 }
 
+/// Sees the clones of a [`Hold`] without being one.
+#[derive(Clone)]
+pub(super) struct HoldWatch(Weak<AtomicBool>);
+
+impl HoldWatch {
+    /// Whether a handle needs the database, besides the one that will release it.
+    pub(super) fn is_needed(&self) -> bool {
+        let has_other_handles = self.0.strong_count() > 1;
+        let is_serialized = self
+            .0
+            .upgrade()
+            .is_some_and(|flag| flag.load(Ordering::Relaxed));
+        has_other_handles && !is_serialized
+    }
+}
+
 impl Hold {
+    pub(super) fn watch(&self) -> HoldWatch {
+        HoldWatch(Arc::downgrade(&self.is_serialized))
+    }
+
     /// Fails if another handle still needs the database.
     pub(super) fn release(self) -> Result {
-        if Arc::strong_count(&self.is_serialized) == 1 || self.is_serialized.load(Ordering::Relaxed)
-        {
+        if !self.watch().is_needed() {
             return Ok(());
         }
         Err(ErrorKind::Other.error(

@@ -8,6 +8,7 @@ mod database;
 mod dump;
 mod exchange;
 mod existing;
+mod gate;
 mod initdb;
 mod installation;
 mod locale;

@@ -237,12 +237,14 @@ fn waits_for_its_driver() -> io::Result<()> {
     let mut driver = TcpStream::connect((Ipv4Addr::LOCALHOST, support::driver_port()))?;
     // With a time-out, a signal would make the read fail.
     driver.set_read_timeout(Some(DEADLINE))?;
-    assert_eq!(driver.read(&mut [0])?, 0);
+    // The write tells the driver that this line is reached.
+    let length = driver.write(&[0]).and_then(|_| driver.read(&mut [0]))?;
+    assert_eq!(length, 0);
     Ok(())
 }
 
 /// The line of the read above.
-const WAIT_LINE: u32 = line!() - 5;
+const WAIT_LINE: u32 = line!() - 6;
 
 /// Starts [`waits_for_its_driver`], and returns it with the connection whose end it waits for.
 async fn start_waiting_test(folder: &Folder, variable: (&str, &str)) -> (Peer, TcpStream) {
@@ -252,7 +254,9 @@ async fn start_waiting_test(folder: &Folder, variable: (&str, &str)) -> (Peer, T
     test.env("PEER_TEST_PORT", port.to_string())
         .envs([variable]);
     let test = peer::start_link(StartOptions::from(&test)).await.unwrap();
-    (test, listener.accept().unwrap().0)
+    let (mut connection, _) = listener.accept().unwrap();
+    connection.read_exact(&mut [0]).unwrap();
+    (test, connection)
 }
 
 fn wait_location() -> String {

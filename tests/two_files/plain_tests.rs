@@ -19,9 +19,15 @@ async fn stores_an_order() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
+/// Runs after [`stores_an_order`], whose database still waits for the result of the run.
 #[test]
 #[ignore = "run by another test"]
-fn passes() {}
+fn then_finds_it_closed() {
+    let query = "SELECT datallowconn FROM pg_database WHERE datname ~ 'stores_an_order'";
+    let mut psql = Command::new(support::installed::installed("psql", "postgresql"));
+    psql.args(["-XtAc", query, &variable("PEER_POSTGRES_URL")]);
+    assert_eq!(psql.output().unwrap().stdout, b"f\n");
+}
 
 #[peer_test(timetrap = "off")]
 async fn a_hidden_failure_keeps_its_database_and_a_pass_does_not() -> peer::Result {
@@ -30,8 +36,9 @@ async fn a_hidden_failure_keeps_its_database_and_a_pass_does_not() -> peer::Resu
     let folder = Folder::new();
     let run_both = |sql: &str| {
         let mut tests = dumping(support::command(std::env::current_exe().unwrap()), &folder);
-        tests.args(["--ignored", "--exact"]);
-        tests.args(["stores_an_order", "passes"].map(|name| test_name(module_path!(), name)));
+        let names = ["stores_an_order", "then_finds_it_closed"];
+        tests.args(["--ignored", "--exact", "--test-threads=1"]);
+        tests.args(names.map(|name| test_name(module_path!(), name)));
         run(tests.env("PEER_POSTGRES_URL", server.url()).env("SQL", sql))
     };
 
@@ -40,7 +47,7 @@ async fn a_hidden_failure_keeps_its_database_and_a_pass_does_not() -> peer::Resu
     assert!(!folder.path("dumps").exists());
 
     run_both("TABLE missing").failed().says(&["--exact NAME"]);
-    assert_eq!(server.sql(count).await?, "1");
+    assert_eq!(server.sql(format!("{count} AND datallowconn")).await?, "1");
     let files = below(&folder.path("dumps"));
     let is_dump = |file: &&std::path::PathBuf| file.extension() == Some("sql".as_ref());
     says(text(files.iter().find(is_dump).unwrap()), &["green tea"]);

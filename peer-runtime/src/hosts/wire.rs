@@ -11,7 +11,7 @@ use peer_base::diag::crash_report::CrashReport;
 use peer_keeper::wire::{ProcessEvent, ProcessRequest};
 use serde::{Deserialize, Serialize};
 
-use crate::process::client::RemoteProgress;
+use crate::output::progress::RemoteProgress;
 use crate::util::files::{CopyOutcome, FetchedFile};
 
 /// The argument that makes a process a relay.

@@ -13,7 +13,7 @@ use peer_base::util::mutex::Mutex;
 use peer_node::protocol::link::reader::{AsyncFdReader, TryReadOutcome};
 use tokio::sync::Notify;
 
-use crate::process::client::{END_OF_STREAM, RemoteProgress};
+use crate::output::progress::{END_OF_STREAM, RemoteProgress};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StreamKind {

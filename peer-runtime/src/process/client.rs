@@ -23,8 +23,8 @@ mod sbin;
 mod spawn_state;
 mod tracing;
 
+pub(crate) use handle::ProcessKeeper;
 pub use handle::SupervisedProcess;
-pub(crate) use handle::{END_OF_STREAM, ProcessKeeper, RemoteProgress};
 use keeper::KeeperClient;
 pub use keeper::{end_keeper, end_with_runner, record_runner, report_interrupt, runner_pid};
 pub(crate) use keeper::{remove_at_exit, run_leader_pid};

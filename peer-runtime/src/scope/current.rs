@@ -12,6 +12,7 @@ use peer_node::api::mailbox::{DeliveryProblem, Mailboxes};
 use peer_node::diag::error::Error;
 use peer_node::node;
 
+use super::end::cleanups::CleanupMoment;
 use super::handle::Scope;
 use crate::control::boot::Start;
 use crate::options::StartOptions;
@@ -372,9 +373,13 @@ pub fn allow(kind: Warning) {
 /// test's peers outlives it, the cleanups wait until the executable exits, and get the result of
 /// that executable. For a cleanup that must not follow a hidden failure, see [`at_result`].
 pub fn at_end(cleanup: impl FnOnce(bool) + Send + 'static) {
+    add_cleanup(Box::new(cleanup), CleanupMoment::End);
+}
+
+fn add_cleanup(cleanup: Box<dyn FnOnce(bool) + Send>, moment: CleanupMoment) {
     let scope = scope();
     scope.0.loans.add(current_loan());
-    scope.at_end(cleanup);
+    scope.0.cleanups.add(cleanup, moment);
 }
 
 /// Like [`at_end`], for a cleanup that destroys the evidence of a failure, such as a test's
@@ -385,20 +390,30 @@ pub fn at_end(cleanup: impl FnOnce(bool) + Send + 'static) {
 /// The two differ only for a plain `#[test]` whose result libtest hides: one that shows no sign of
 /// failure in a process with several tests. Then `cleanup` waits until the executable exits, and
 /// gets `true` only if no test has failed. If one has, the test's
-/// [dumps](crate::dump_on_failure) are saved first. At most 32 tests wait in this way, and later
-/// ones count as passed. Use `at_end` to release anything that another test may wait for.
+/// [dumps](crate::dump_on_failure) are saved first. Before that wait, `before_wait` runs, and should
+/// release anything that other tests may need, such as connections.
+///
+/// The cleanup does not wait, and the test counts as passed, in three cases: 32 tests wait already;
+/// the test has called `at_end` before, whose cleanup must follow this one; or the platform does not
+/// reveal the exit status, as with macOS and musl.
 ///
 /// ```
 /// let table = peer::random_name("orders");
-/// peer::at_result(move |has_passed| {
+/// let disconnect = || println!("closing the connections");
+/// peer::at_result(disconnect, move |has_passed| {
 ///     if has_passed {
 ///         println!("dropping {table}");
 ///     }
 /// });
 /// ```
-pub fn at_result(cleanup: impl FnOnce(bool) + Send + 'static) {
-    let scope = scope();
-    scope.at_result(cleanup);
+pub fn at_result(
+    before_wait: impl FnOnce() + Send + 'static,
+    cleanup: impl FnOnce(bool) + Send + 'static,
+) {
+    let moment = CleanupMoment::Result {
+        before_wait: Some(Box::new(before_wait)),
+    };
+    add_cleanup(Box::new(cleanup), moment);
 }
 
 /// Returns the name of the calling test, as its runner prints it. Use it to name what a helper

@@ -67,7 +67,7 @@ pub(crate) struct ScopeState {
     pub(super) delayed_drops: DelayedDrops,
     excluded_time: ExcludedTime,
     pub(super) test_options: OnceLock<StartOptions>,
-    cleanups: ScopeCleanups,
+    pub(super) cleanups: ScopeCleanups,
     network: ScopeNetwork,
     records: report_records::ReportRecords,
     explorations: explorations::ExplorationRecords,

@@ -71,7 +71,7 @@ pub fn postgres() -> Postgres {
 ///
 /// | a database of | is dropped |
 /// |---|---|
-/// | a test that has passed | at once; that of a plain test [may wait](crate::at_result) for the result of its executable |
+/// | a test that has passed | at once; that of a plain test [may wait](crate::at_result) for the result of its executable, and stays like that of a failed test if any test has failed |
 /// | the run, such as a template | when the run ends |
 /// | a test that has failed | by the next run of the same machine, user and target directory, or by any run after a week |
 /// | a killed test or run | by the next run |

@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::admin::Admin;
+use super::gate::Gate;
 use super::mark::Mark;
 use super::psql::Psql;
 use super::{dump, name, statements, version_table};
@@ -76,7 +77,7 @@ impl Database {
     pub(super) async fn create(server: &Admin, source: Source) -> Result<Self, Error> {
         let database = Self::new(server, source, false);
         let is_dumped = Arc::default();
-        database.create_on_server(Arc::clone(&is_dumped)).await?;
+        let gate = database.create_on_server(Arc::clone(&is_dumped)).await?;
 
         let psql = database.psql();
         if psql.is_existing {
@@ -91,6 +92,7 @@ impl Database {
             &database.name,
             database.source.lacks_versions,
             is_dumped,
+            Some(gate),
         );
         Ok(database)
     }
@@ -114,10 +116,9 @@ impl Database {
         }
     }
 
-    async fn create_on_server(&self, is_dumped: Arc<AtomicBool>) -> Result<(), Error> {
+    async fn create_on_server(&self, is_dumped: Arc<AtomicBool>) -> Result<Gate, Error> {
         // This comes first, because the test may end while the server creates the database.
-        let last = self.clone();
-        crate::at_result(move |has_passed| last.end(has_passed, is_dumped.load(Ordering::Relaxed)));
+        let gate = self.end_with_test(is_dumped);
 
         let Source {
             template, options, ..
@@ -139,7 +140,25 @@ impl Database {
 
         let created = self.server.sql(script).await.with_kind(ErrorKind::Database);
         created.map_err(|it| it.below(format!("cannot create a database on {}", psql.url)))?;
-        Ok(())
+        Ok(gate)
+    }
+
+    /// Makes the calling test clean up this database. Returns the gate that is closed if that
+    /// cleanup has to wait.
+    fn end_with_test(&self, is_dumped: Arc<AtomicBool>) -> Gate {
+        let gate = Gate::new(self.server.clone(), self.name.clone(), self.hold.watch());
+
+        let gate_to_close = gate.clone();
+        let gate_to_reopen = gate.clone();
+        let last = self.clone();
+        let cleanup = move |has_passed: bool| {
+            if !has_passed {
+                gate_to_reopen.reopen();
+            }
+            last.end(has_passed, is_dumped.load(Ordering::Relaxed));
+        };
+        crate::at_result(move || gate_to_close.close(), cleanup);
+        gate
     }
 
     /// Returns the statement that lets a later run reclaim the database on an existing server.

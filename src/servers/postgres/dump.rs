@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use super::gate::Gate;
 use super::psql::Psql;
 use super::version_table;
 use crate::servers::blocking;
@@ -13,12 +14,14 @@ const MOST_BYTES: usize = 16 << 20;
 const LIMIT: Duration = Duration::from_secs(5);
 
 /// Dumps `database` if the calling test fails. The report's command loads it into a new database,
-/// whose name is derived from `name`. `is_dumped` is set once there is a dump.
+/// whose name is derived from `name`. `is_dumped` is set once there is a dump. Only a database on
+/// a shared server has a `gate`.
 pub(super) fn on_failure(
     database: Psql,
     name: &str,
     lacks_versions: bool,
     is_dumped: Arc<AtomicBool>,
+    gate: Option<Gate>,
 ) {
     // The original may still be on the server into which the user loads the dump.
     let copy = name.strip_prefix("peer_").unwrap_or(name);
@@ -28,6 +31,9 @@ pub(super) fn on_failure(
         &format!("{copy}.sql"),
         &load_command,
         move || -> Result<_> {
+            if let Some(gate) = &gate {
+                gate.reopen();
+            }
             let dump = pg_dump(&database)?;
             is_dumped.store(true, Ordering::Relaxed);
             if lacks_versions

@@ -28,6 +28,7 @@ pub(super) async fn start(config: Config, steps: Vec<Step>, edits: &Edits) -> Re
             &name,
             data.lacks_versions && is_complete,
             Arc::default(),
+            None,
         );
     }
     if !is_complete {

@@ -11,6 +11,10 @@ use peer_report::problem::{PanicProblem, Problem};
 use peer_runtime::scope::Scope;
 use peer_runtime::verdicts::warning::Warning;
 
+/// The comment on a panic that heads the report of a test whose own error is hidden.
+pub(super) const UNKNOWN_ORDER: &str = "libtest's output has the test's own result; if the test \
+                                        returned an error first, this panic may only follow from that";
+
 /// The first such panic of each running test, by the id of its scope.
 static FIRST_PANICS: Mutex<BTreeMap<u64, PanicProblem>> = Mutex::new(BTreeMap::new());
 
@@ -62,6 +66,18 @@ pub(super) fn first_failure(scope: &Scope, own_failure: Problem) -> Problem {
         background.followed_by = Some(Box::new(own_failure));
     }
     Problem::Panicked(panic)
+}
+
+/// Like [`first_failure`], for an error of which neither the text nor the time is known.
+pub(super) fn instead_of_hidden_error(scope: &Scope, hidden_error: Problem) -> Problem {
+    let mut problem = first_failure(scope, hidden_error);
+    if let Problem::Panicked(panic) = &mut problem
+        && let Some(background) = &mut panic.background
+    {
+        background.followed_by = None;
+        scope.add_comment(UNKNOWN_ORDER.to_owned());
+    }
+    problem
 }
 
 /// Whether this panic only passes on that of another thread.

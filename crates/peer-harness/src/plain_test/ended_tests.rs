@@ -184,13 +184,17 @@ fn add_seemingly_passed(test: EndedTest) {
     if used_fixtures::has_any(scope) {
         UNDECIDED_TESTS.lock().has_shared_output = true;
     }
-    if let Err(error) = scope.run_cleanups_before_result() {
+    // The portable back end does not learn the exit status.
+    let can_await_result = || peer_base::os::IS_LINUX_BACKEND && scope.can_await_result();
+    if !can_await_result() {
+        run_cleanups(scope, CleanupVerdict::Passed);
+    } else if let Err(error) = scope.run_cleanups_before_result() {
         report::print_cleanup_result(scope.name(), Err(error));
     }
 
     let directory = scope.directory();
     let fits = !scope.has_other_hosts() && directory.as_deref().is_none_or(try_reserve_space);
-    let awaits_result = fits && scope.awaits_result() && try_await_result(scope);
+    let awaits_result = fits && can_await_result() && try_await_result(scope);
     if !awaits_result {
         run_cleanups(scope, CleanupVerdict::Passed);
     }
@@ -353,7 +357,7 @@ fn save_unreported_output(dumps: &[PathBuf]) {
             file.display()
         );
         if !dumps.is_empty() {
-            note += " and their dumps are beside that file";
+            note += &format!(", beside the dumps of up to {MAX_AWAITING_RESULT} of these tests");
         }
     }
     report::print_note("", &RunNote::Problem(note));

@@ -148,7 +148,11 @@ impl PlainTest {
             return;
         }
         if panic.background.is_some() {
-            background_panics::record(&self.scope, panic);
+            // A panic after the end of the test cannot have caused its failure.
+            let has_ended = self.state.lock().watchers.is_none();
+            if !has_ended {
+                background_panics::record(&self.scope, panic);
+            }
             return;
         }
 
@@ -314,6 +318,10 @@ impl ReturnedTest {
         } else {
             // The test may have failed because of this panic, in a way that libtest hides.
             let panic = background_panics::take(&self.scope);
+            if panic.is_some() {
+                self.scope
+                    .add_comment(background_panics::UNKNOWN_ORDER.to_owned());
+            }
             self.end(panic.map(Problem::Panicked));
         }
     }
@@ -325,7 +333,7 @@ impl ReturnedTest {
         scope::wait_for_exiting_peers(&self.scope);
         used_fixtures::drain_output(&self.scope);
 
-        background_panics::first_failure(&self.scope, Problem::error(HIDDEN_ERROR))
+        background_panics::instead_of_hidden_error(&self.scope, Problem::error(HIDDEN_ERROR))
     }
 
     fn end(self, problem: Option<Problem>) {

@@ -47,9 +47,10 @@ use crate::options::peer_ip::HostAddress;
 use crate::options::{EnvValue, Host};
 use crate::os::open_files;
 use crate::os::process_tag::ProcessTag;
+use crate::output::progress::RemoteProgress;
 use crate::process::client::{
-    OutputPipes, ProcessKeeper, RemoteProgress, SpawnRequest, SpawnState, SpawnedProcess,
-    StdinMode, SupervisedProcess,
+    OutputPipes, ProcessKeeper, SpawnRequest, SpawnState, SpawnedProcess, StdinMode,
+    SupervisedProcess,
 };
 use crate::util::files::{self, CopiedFile, CopyOutcome, FetchedFile};
 

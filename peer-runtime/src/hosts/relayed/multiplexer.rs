@@ -33,7 +33,7 @@ use crate::hosts::wire::{
 };
 use crate::link::outbox::Outbox;
 use crate::os;
-use crate::process::client::END_OF_STREAM;
+use crate::output::progress::END_OF_STREAM;
 
 #[derive(Debug)]
 pub(super) struct ConnectionLost;

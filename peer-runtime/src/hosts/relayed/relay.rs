@@ -36,8 +36,9 @@ use crate::hosts::wire::{
 use crate::options::EnvValue;
 use crate::os::loader::{self, LIBRARY_PATH, PORTABLE_SUFFIX};
 use crate::os::{self, secure_dir};
+use crate::output::progress::RemoteProgress;
 use crate::process::client::{
-    self, OutputPipes, RemoteProgress, SpawnRequest, SpawnedProcess, StdinMode, SupervisedProcess,
+    self, OutputPipes, SpawnRequest, SpawnedProcess, StdinMode, SupervisedProcess,
 };
 use crate::resources;
 

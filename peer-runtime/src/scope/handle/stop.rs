@@ -140,19 +140,14 @@ impl Scope {
     /// Calls `cleanup` when the scope is cleaned up. Its argument says whether the owner has
     /// passed.
     pub fn at_end(&self, cleanup: impl FnOnce(bool) + Send + 'static) {
-        self.0.cleanups.add(Box::new(cleanup), CleanupMoment::End);
-    }
-
-    /// Like [`Self::at_end`], but [`Self::run_cleanups_before_result`] leaves `cleanup` for later.
-    pub(crate) fn at_result(&self, cleanup: impl FnOnce(bool) + Send + 'static) {
         self.0
             .cleanups
-            .add(Box::new(cleanup), CleanupMoment::Result);
+            .add(Box::new(cleanup), CleanupMoment::EndInAnyOrder);
     }
 
-    /// Whether a cleanup of `peer::at_result` has yet to run.
-    pub fn awaits_result(&self) -> bool {
-        self.0.cleanups.any_awaits_result()
+    /// Whether a cleanup of `peer::at_result` has yet to run, and can wait for the result.
+    pub fn can_await_result(&self) -> bool {
+        self.0.cleanups.can_await_result()
     }
 
     /// Like [`Self::run_cleanups`] after a pass, but leaves those of `peer::at_result`.
