@@ -290,6 +290,7 @@ async fn a_terminated_test_says_where_it_waited() -> peer::Result {
 
     let [(_, summary)] = bundles(&folder);
     says(&summary["cause"], &[&location]);
+    assert!(!summary["cause"].to_string().contains("Datagram"));
     remove_kept(&summary);
     Ok(())
 }

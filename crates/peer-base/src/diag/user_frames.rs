@@ -22,7 +22,10 @@ pub fn from_recursive_call(frames: &[StackFrame]) -> &[StackFrame] {
 /// called. Returns `None` if there are no user frames.
 pub fn extract_trace(frames: &[StackFrame]) -> Option<UserTrace> {
     let innermost = frames.iter().position(StackFrame::is_user_code)?;
-    let callee = frames[..innermost].last().and_then(informative_name);
+    let callee = frames[..innermost]
+        .last()
+        .and_then(informative_name)
+        .map(without_merged_name);
 
     let mut user_frames: Vec<_> = frames[innermost..]
         .iter()
@@ -38,6 +41,15 @@ pub fn extract_trace(frames: &[StackFrame]) -> Option<UserTrace> {
         callee,
         frames: user_frames,
     })
+}
+
+/// The compiler merges these functions of std with `TcpStream::read`, whose code is the same, and
+/// keeps one name for all. So only the system call is certain.
+fn without_merged_name(name: String) -> String {
+    match name.as_str() {
+        "UnixDatagram::recv" | "UdpSocket::recv" => "recv".to_owned(),
+        _ => name,
+    }
 }
 
 /// Shortens the function's name if a source location identifies the frame. Otherwise the full path

@@ -91,6 +91,9 @@ impl Cause {
         let failure = &mut self.failure;
         failure.message = shortened::shorten_message(&failure.message);
         failure.backtrace = failure.backtrace.as_deref().and_then(shorten_backtrace);
+        if let Some(later) = &mut failure.followed_by {
+            later.message = shortened::shorten_message(&later.message);
+        }
         self
     }
 
@@ -153,6 +156,10 @@ impl fmt::Display for Cause {
         }
         if let Some(backtrace) = &self.failure.backtrace {
             write!(f, "\n  backtrace:\n{}", backtrace.trim_end())?;
+        }
+        if let Some(later) = &self.failure.followed_by {
+            let message = truncate_and_indent(&later.message);
+            write!(f, "\nthen {}:\n{message}", later.subject)?;
         }
 
         for InvalidHistory { file, explanation } in &self.invalid_histories {

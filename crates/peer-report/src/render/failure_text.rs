@@ -22,6 +22,8 @@ pub(super) struct FailureText {
     /// The text that replaces `message` in the headline, if any.
     pub(super) headline_message: Option<String>,
     pub(super) backtrace: Option<String>,
+    /// The test's own failure, if this text is about an earlier panic of one of its threads.
+    pub(super) followed_by: Option<Box<FailureText>>,
 }
 
 impl FailureText {
@@ -79,8 +81,7 @@ impl FailureText {
                 let subject = format!("{source} of test `{name}` panicked{at_location}");
                 let mut text = Self::new(subject, problem);
                 if let Some(own_failure) = &background.followed_by {
-                    let later = Self::for_plain_test(name, own_failure);
-                    text.message += &format!("\n\nthen {}:\n{}", later.subject, later.message);
+                    text.followed_by = Some(Box::new(Self::for_plain_test(name, own_failure)));
                 }
                 text
             }
