@@ -47,6 +47,7 @@ async fn a_run_in_another_task_is_aborted_at_the_time_of_a_line() -> peer::Resul
     let run = tokio::spawn(async move { clock.run_for(24 * HOUR).await });
 
     program.wait_for_line("renewed").timeout(DEADLINE).await?;
+    #[expect(clippy::disallowed_methods, reason = "a user ends a task in this way")]
     run.abort();
     assert!(run.await.unwrap_err().is_cancelled());
     assert_eq!(hours_skipped(&program), 1);

@@ -287,7 +287,12 @@ fn report_scope_incidents(scope: &Scope, body_status: BodyStatus) {
         .settle(body_status.verdict_context(), must_wait);
     let summary = IncidentSummary::from_incidents(incidents, body_status);
 
-    let labels = scope.labels();
+    // These lines name no test, and the peers of two tests may have the same label.
+    let labels = if scope.is_test() {
+        Labels::default()
+    } else {
+        scope.labels()
+    };
     print_warnings(summary.warnings, &labels);
     if let Some(problem) = summary.problem {
         print_and_fail_run(problem, &labels);

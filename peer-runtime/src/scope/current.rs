@@ -393,9 +393,15 @@ fn add_cleanup(cleanup: Box<dyn FnOnce(bool) + Send>, moment: CleanupMoment) {
 /// [dumps](crate::dump_on_failure) are saved first. Before that wait, `before_wait` runs, and should
 /// release anything that other tests may need, such as connections.
 ///
-/// The cleanup does not wait, and the test counts as passed, in three cases: 32 tests wait already;
-/// the test has called `at_end` before, whose cleanup must follow this one; or the platform does not
-/// reveal the exit status, as with macOS and musl.
+/// The cleanup does not wait, and the test counts as passed, in these cases:
+///
+/// - 32 tests wait already, or the directories of the waiting tests would exceed 256 MiB.
+/// - The test has used another host.
+/// - The test has called `at_end` before, whose cleanup must follow this one. A database on an
+///   existing Redis server counts as such a call.
+/// - The platform does not reveal the exit status, as with macOS and musl.
+///
+/// A PostgreSQL database that waits in this way accepts no connections until its own cleanup.
 ///
 /// ```
 /// let table = peer::random_name("orders");

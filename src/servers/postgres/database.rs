@@ -151,10 +151,8 @@ impl Database {
         let gate_to_close = gate.clone();
         let gate_to_reopen = gate.clone();
         let last = self.clone();
-        let cleanup = move |has_passed: bool| {
-            if !has_passed {
-                gate_to_reopen.reopen();
-            }
+        let cleanup = move |has_passed| {
+            gate_to_reopen.reopen();
             last.end(has_passed, is_dumped.load(Ordering::Relaxed));
         };
         crate::at_result(move || gate_to_close.close(), cleanup);

@@ -44,7 +44,7 @@ impl Gate {
             .blocking_sql(&statements::close(&self.database), LIMIT);
     }
 
-    /// Allows connections again, for a dump or for the user.
+    /// Allows connections again, for a dump, for the last checks or for the user.
     pub(super) fn reopen(&self) {
         let was_closed = self.is_closed.swap(false, Ordering::Relaxed);
         if was_closed {

@@ -148,8 +148,12 @@ impl PlainTest {
             return;
         }
         if panic.background.is_some() {
-            // A panic after the end of the test cannot have caused its failure.
-            let has_ended = self.state.lock().watchers.is_none();
+            // A panic after the end of the test cannot have caused its failure. Do not wait for the
+            // lock, because a report that holds it may need a lock of the panicking thread.
+            let has_ended = self
+                .state
+                .try_lock()
+                .is_some_and(|state| state.watchers.is_none());
             if !has_ended {
                 background_panics::record(&self.scope, panic);
             }

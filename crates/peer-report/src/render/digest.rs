@@ -40,6 +40,8 @@ const MAX_DISTINCT_LINES: usize = 8;
 const MAX_SIMILAR_VALUES: usize = 4;
 /// No further value is shown once the values have this many lines.
 const ENOUGH_VALUE_LINES: usize = 100;
+/// The same for the newest value of each node, because a reader compares those.
+const ENOUGH_VALUE_LINES_OF_ALL_NODES: usize = 600;
 /// How many lines after the failure are searched for the end of a value.
 const MAX_LINES_AFTER_FAILURE: usize = 1_000;
 /// How many of the last lines are searched for distinct lines.
@@ -337,6 +339,9 @@ fn fold_from_end(unread: &mut Vec<Entry>) -> Vec<FoldedEntry> {
     let mut value_lines = 0;
     while let Some(entry) = unread.pop() {
         let group = classes[unread.len()].group;
+        let is_first_value_of_node = !folded_entries.iter().any(|folded| {
+            folded.newest.is_value && folded.newest.first_line().node == entry.first_line().node
+        });
         let mut similar: Vec<_> = folded_entries
             .iter_mut()
             .filter(|folded| folded.is_similar(&entry, group))
@@ -345,7 +350,11 @@ fn fold_from_end(unread: &mut Vec<Entry>) -> Vec<FoldedEntry> {
         let has_room;
         let is_repetition;
         if entry.is_value {
-            has_room = value_lines < ENOUGH_VALUE_LINES;
+            has_room = if is_first_value_of_node {
+                value_lines < ENOUGH_VALUE_LINES_OF_ALL_NODES
+            } else {
+                value_lines < ENOUGH_VALUE_LINES
+            };
             is_repetition = similar.len() >= MAX_SIMILAR_VALUES || !has_room;
         } else {
             has_room = distinct_lines < MAX_DISTINCT_LINES;
@@ -516,6 +525,15 @@ mod tests {
         digest.sort();
         expected.sort();
         assert_eq!(digest, expected);
+    }
+
+    #[test]
+    fn a_long_value_does_not_displace_that_of_another_node() {
+        let long_value = format!("{:#?}", Vec::from_iter(0..150));
+        let mut lines = printed("a", &long_value);
+        lines.extend(printed("b", &long_value));
+
+        assert_eq!(shown(&lines, u64::MAX), unchanged(&lines));
     }
 
     #[test]
