@@ -4,7 +4,10 @@
 //! of all other files, and is written last. So a reader needs no lock, and takes an entry that is
 //! unfinished or damaged for a missing one. A writer takes a lock, and never replaces a valid
 //! entry. No run waits for another.
+//!
+//! The cache directory may be a link to a place that also holds the user's files.
 
+use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
@@ -69,19 +72,26 @@ impl Entry {
         // If the cache is read-only, nothing removes the entry either.
         let _ = File::open(&self.path).and_then(|entry| entry.set_modified(SystemTime::now()));
 
-        let manifest = fs::read_to_string(self.path.join(MANIFEST)).ok()?;
-        if manifest != self.describe().ok()? {
+        if !self.matches_manifest() {
             return None;
         }
         fs::read_to_string(self.path.join(PASSWORD)).ok()
     }
 
     /// Copies a data directory into the entry, unless another run does so or has done so.
+    ///
+    /// Proof of ownership: a damaged entry is replaced because its name is the 64-bit hash that
+    /// this run has computed, and only if it has no file besides those of an entry.
     pub(super) fn store(&self, data: &Path, password: &str) -> io::Result<()> {
-        let lock = File::create(self.path.with_extension("lock"))?;
-        if flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err() || self.load().is_some()
-        {
+        let Some(_lock) = self.try_lock()? else {
             return Ok(());
+        };
+        if self.load().is_some() {
+            return Ok(());
+        }
+        if self.has_other_files() {
+            let text = "its directory has files that `peer` has not written";
+            return Err(io::Error::other(text));
         }
 
         remove(&self.path)?;
@@ -92,6 +102,38 @@ impl Entry {
         }
         self.remove_unused_neighbours();
         written
+    }
+
+    /// Returns `None` if another run has the lock.
+    fn try_lock(&self) -> io::Result<Option<File>> {
+        let lock = File::options()
+            .append(true)
+            .create(true)
+            .open(self.lock_path())?;
+        let is_locked = flock(&lock, FlockOperation::NonBlockingLockExclusive).is_ok();
+        Ok(is_locked.then_some(lock))
+    }
+
+    fn lock_path(&self) -> PathBuf {
+        self.path.with_extension("lock")
+    }
+
+    fn matches_manifest(&self) -> bool {
+        let Ok(manifest) = fs::read_to_string(self.path.join(MANIFEST)) else {
+            return false;
+        };
+        self.describe().is_ok_and(|actual| actual == manifest)
+    }
+
+    /// Whether the entry's directory has anything that the manifest does not cover.
+    fn has_other_files(&self) -> bool {
+        let Ok(files) = self.path.read_dir() else {
+            return self.path.is_dir();
+        };
+        let is_part_of_entry = |name: &OsStr| name == DATA || name == PASSWORD || name == MANIFEST;
+        files
+            .flatten()
+            .any(|file| !is_part_of_entry(&file.file_name()))
     }
 
     fn write(&self, data: &Path, password: &str) -> io::Result<()> {
@@ -125,15 +167,46 @@ impl Entry {
             return;
         };
         for neighbour in neighbours.flatten() {
-            let path = neighbour.path();
-            let used = neighbour.metadata().and_then(|found| found.modified());
-            let is_unused = used.is_ok_and(|time| time.elapsed().is_ok_and(|age| age > UNUSED));
-            if path.is_dir() && is_unused {
-                // Another run may be removing the same entry.
-                let _ = remove(&path).and_then(|()| remove(&path.with_extension("lock")));
-            }
+            let entry = Self {
+                path: neighbour.path(),
+            };
+            // Another run may be removing the same entry.
+            let _ = entry.remove_if_unused();
         }
     }
+
+    /// Proof of ownership: the path has the name of an entry, is no link, and holds nothing but a
+    /// manifest and the files whose checksums that lists. The age only selects among such entries.
+    fn remove_if_unused(&self) -> io::Result<()> {
+        let found = self.path.symlink_metadata()?;
+        let is_unused = found.modified()?.elapsed().is_ok_and(|age| age > UNUSED);
+        if !is_unused {
+            return Ok(());
+        }
+
+        let is_entry = found.is_dir()
+            && self.path.file_name().is_some_and(is_entry_name)
+            && !self.has_other_files()
+            && self.matches_manifest();
+        if !is_entry {
+            return Ok(());
+        }
+
+        let Some(lock) = self.try_lock()? else {
+            return Ok(());
+        };
+        fs::remove_dir_all(&self.path)?;
+        if lock.metadata()?.len() == 0 {
+            fs::remove_file(self.lock_path())?;
+        }
+        Ok(())
+    }
+}
+
+/// Whether [`Entry::open`] gives this name to the entry of some key.
+fn is_entry_name(name: &OsStr) -> bool {
+    let is_digit = |byte: &u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+    name.len() == 16 && name.as_encoded_bytes().iter().all(is_digit)
 }
 
 fn create_private(directory: &Path) -> io::Result<()> {
@@ -187,6 +260,11 @@ mod tests {
         entry
     }
 
+    fn make_old(path: &Path) {
+        let long_ago = SystemTime::now() - 2 * UNUSED;
+        File::open(path).unwrap().set_modified(long_ago).unwrap();
+    }
+
     #[test]
     fn any_damage_is_found_and_repaired() {
         let damages: [fn(&Path) -> io::Result<()>; 8] = [
@@ -213,15 +291,56 @@ mod tests {
     fn only_unused_entries_are_removed() {
         let [unused, used] = [1, 2].map(|key| stored(key, ""));
         for entry in [&unused, &used] {
-            let directory = File::open(&entry.path).unwrap();
-            directory
-                .set_modified(SystemTime::now() - 2 * UNUSED)
-                .unwrap();
+            make_old(&entry.path);
         }
         used.load().unwrap();
 
         stored(3, "");
         assert!(used.path.exists() && !unused.path.exists());
+    }
+
+    #[test]
+    fn old_directories_that_only_look_like_entries_stay() {
+        let [unused, renamed, with_notes, changed] = [1, 2, 3, 4].map(|key| stored(key, ""));
+        let cache = unused.path.with_file_name("");
+        fs::rename(&renamed.path, cache.join("backup")).unwrap();
+        fs::write(with_notes.path.join("notes"), "mine").unwrap();
+        fs::write(changed.path.join("data/file"), "mine").unwrap();
+        fs::create_dir(cache.join("thesis")).unwrap();
+        fs::write(cache.join("thesis.lock"), "").unwrap();
+        let same_layout = cache.join("0123456789abcdef");
+        fs::create_dir_all(same_layout.join(DATA)).unwrap();
+        fs::write(same_layout.join(PASSWORD), "mine").unwrap();
+        fs::write(same_layout.join(MANIFEST), "mine").unwrap();
+
+        let bystanders = [
+            cache.join("backup"),
+            with_notes.path,
+            changed.path,
+            cache.join("thesis"),
+            cache.join("thesis.lock"),
+            same_layout,
+        ];
+        for path in bystanders.iter().chain([&unused.path]) {
+            make_old(path);
+        }
+
+        stored(5, "");
+        assert!(!unused.path.exists() && !unused.lock_path().exists());
+        for path in bystanders {
+            assert!(path.exists(), "{} is gone", path.display());
+        }
+    }
+
+    #[test]
+    fn a_damaged_entry_with_other_files_is_not_replaced() {
+        let entry = stored(1, "");
+        fs::write(entry.path.join(MANIFEST), "").unwrap();
+        fs::write(entry.path.join("notes"), "mine").unwrap();
+
+        let source = crate::priv_dir().unwrap().join("source");
+        entry.store(&source, "").unwrap_err();
+        assert!(entry.path.join("notes").exists());
     }
 
     #[test]
