@@ -66,6 +66,17 @@ pub(super) struct Chosen {
     pub(super) full_version: String,
 }
 
+/// Returns what a user types to run `program`: its name if `PATH` has such a program, because that
+/// also works on another machine, and otherwise its quoted path.
+pub(super) fn shell_command(program: &Path) -> String {
+    let name = program.file_name().unwrap_or_default();
+    let path = variable("PATH").unwrap_or_default();
+    if std::env::split_paths(&path).any(|directory| directory.join(name).is_file()) {
+        return name.to_string_lossy().into_owned();
+    }
+    format!("'{}'", program.to_string_lossy().replace('\'', r"'\''"))
+}
+
 impl Product {
     /// The programs with one of these names, best first.
     pub(super) fn programs(&self, names: &[&str]) -> Vec<PathBuf> {

@@ -9,6 +9,7 @@ use super::psql::Psql;
 use super::version_table;
 use crate::servers::blocking;
 use crate::servers::error::{ErrorKind, Result};
+use crate::servers::programs::shell_command;
 
 const MOST_BYTES: usize = 16 << 20;
 const LIMIT: Duration = Duration::from_secs(5);
@@ -25,7 +26,9 @@ pub(super) fn on_failure(
 ) {
     // The original may still be on the server into which the user loads the dump.
     let copy = name.strip_prefix("peer_").unwrap_or(name);
-    let load_command = format!("createdb {copy} && psql -o /dev/null {copy} -f");
+    let createdb = shell_command(&database.program.with_file_name("createdb"));
+    let psql = shell_command(&database.program);
+    let load_command = format!("{createdb} {copy} && {psql} -o /dev/null {copy} -f");
 
     crate::dump_on_failure(
         &format!("{copy}.sql"),

@@ -1,11 +1,14 @@
 //! The rows of a failed test.
 
+use std::ffi::OsStr;
+use std::process::Command;
+
 use peer::prelude::*;
 use support::dumps::{bundles, dumping};
 use support::installed::installed;
 use support::*;
 
-use super::{postgres, whole_run};
+use super::{directory, postgres, whole_run};
 
 #[peer_test]
 #[ignore = "run by another test"]
@@ -16,40 +19,65 @@ async fn driven() -> peer::Result {
     Err("a wrong order".into())
 }
 
-fn report(rows: &str, folder: &Folder) -> String {
+fn failing_test(rows: &str, folder: &Folder) -> Command {
     installed("initdb", "postgresql");
     let mut test = dumping(driven!("driven", unhurried), folder);
-    whole_run(test.env("ROWS", rows)).failed().text()
+    test.env("ROWS", rows);
+    test
 }
 
-#[peer_test(timetrap = "off")]
-async fn the_command_of_the_report_loads_the_rows() -> peer::Result {
+/// Fails a test, and runs the commands of its report. Both have this `PATH`.
+async fn load_dumps(path: &OsStr) -> peer::Result<Vec<String>> {
     let folder = Folder::new();
-    let report = report("'größe'", &folder);
-    let commands: Vec<_> = report
+    let mut test = failing_test("'größe'", &folder);
+    let report = whole_run(test.env("PATH", path)).failed().text();
+    let commands: Vec<String> = report
         .lines()
         .filter_map(|line| line.trim().strip_prefix("load the dump: "))
+        .map(str::to_owned)
         .collect();
     assert_eq!(commands.len(), 2, "{report}");
     assert!(!report.contains("postgres://"), "{report}");
 
     let server = postgres().setting("fsync", "off").start().await?;
-    for load in commands {
-        let mut shell = command("sh");
+    for load in &commands {
+        let mut shell = command("/bin/sh");
         shell
             .args(["-c", &format!(r"{load} -c '\o' -c 'TABLE public.orders'")])
+            .env("PATH", path)
             .envs([("PGHOST", "127.0.0.1"), ("PGUSER", "postgres")])
             .env("PGPORT", server.port("db").to_string())
             .env("PGPASSWORD", server.password());
         run(&mut shell).passed().says(&["größe"]);
     }
+    Ok(commands)
+}
+
+#[peer_test(timetrap = "off")]
+async fn the_command_of_the_report_loads_the_rows() -> peer::Result {
+    let programs = installed("initdb", "postgresql").with_file_name("");
+    let mut path = programs.into_os_string();
+    path.push(":/usr/bin:/bin");
+    for command in load_dumps(&path).await? {
+        assert!(command.starts_with("createdb "), "{command}");
+    }
+    Ok(())
+}
+
+#[peer_test(timetrap = "off")]
+async fn that_command_works_if_postgresql_is_not_in_path() -> peer::Result {
+    // `support::command` needs this program.
+    let path = directory(&[]);
+    std::os::unix::fs::symlink(installed("timeout", "coreutils"), path.join("timeout"))?;
+    load_dumps(path.as_os_str()).await?;
     Ok(())
 }
 
 #[peer_test(timetrap = "off")]
 async fn a_large_dump_is_left_out() {
     let folder = Folder::new();
-    let report = report("repeat('a', 1 << 20) FROM generate_series(1, 17)", &folder);
+    let rows = "repeat('a', 1 << 20) FROM generate_series(1, 17)";
+    let report = whole_run(&mut failing_test(rows, &folder)).failed().text();
     says(
         report,
         &[
