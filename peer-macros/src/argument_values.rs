@@ -255,7 +255,7 @@ fn versions_fields(
 }
 
 /// The variants of `peer::Warning`.
-const WARNINGS: [&str; 16] = [
+const WARNINGS: [&str; 17] = [
     "Exit",
     "Stop",
     "Crash",
@@ -272,6 +272,7 @@ const WARNINGS: [&str; 16] = [
     "Outdated",
     "Clock",
     "Lost",
+    "Setup",
 ];
 
 /// Generates the value for `allow = ["panic", "exit"]` or `allow = "panic"`.

@@ -38,7 +38,7 @@ pub use crate::output::transcript::{LiveLine, LiveOutputSink};
 pub use cargo_bin::cargo_bin;
 pub use current::{
     Entered, TestThreadHooks, allow, at_end, at_result, entered_scope, existing_scope, free_port,
-    priv_dir, require_open, root, scope, start, start_link, test_name,
+    priv_dir, require_open, root, scope, start, start_link, test_name, warn,
 };
 pub(crate) use current::{barrier_gate, mailboxes, report_undelivered, set_thread_hooks};
 pub use end::cleanups::CleanupVerdict;

@@ -21,6 +21,7 @@ use crate::state::thread_loan::ThreadLoan;
 use crate::verdicts::incident::Incident;
 use crate::verdicts::lost_error::{LostError, LostErrorKind};
 use crate::verdicts::owner::{PeerEvent, PeerEventSink};
+use crate::verdicts::pending_warning::WarningMessage;
 use crate::verdicts::warning::{IncidentPolicy, Warning};
 
 thread_local! {
@@ -340,6 +341,27 @@ pub fn allow(kind: Warning) {
     scope()
         .incidents()
         .add_policy(IncidentPolicy::default().allowing(&[kind]));
+}
+
+/// Gives the calling test a warning of the kind [`Setup`](Warning::Setup).
+///
+/// Needs the feature `test`.
+///
+/// With it, a helper says that the test may prove less than it seems to, where an error would break
+/// tests that are right. The text should say what to write instead. The test prints it under every
+/// runner, also if it passes. In strict mode, the test fails, unless it [allows](allow) that kind.
+///
+/// ```
+/// fn create_users(count: usize) {
+///     if count == 0 {
+///         peer::warn("`create_users(0)` creates no user, so every query is empty");
+///     }
+/// }
+/// # create_users(1);
+/// ```
+pub fn warn(text: impl Into<String>) {
+    let message = WarningMessage::Setup(text.into());
+    scope().incidents().raise_warning(message);
 }
 
 /// Calls `cleanup` after the calling test and its linked peers have ended. The argument says

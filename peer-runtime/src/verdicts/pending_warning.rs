@@ -128,6 +128,8 @@ pub enum WarningMessage {
     OutputNotRead { node: String, why: &'static str },
     /// A wait ended with an answer that may mean "not yet".
     UnclearAnswer { wait: String, answer: String },
+    /// A helper of the test has passed this text to `peer::warn`.
+    Setup(String),
 }
 
 impl WarningMessage {
@@ -186,6 +188,7 @@ impl fmt::Display for WarningMessage {
             ),
             Self::InHistory(message)
             | Self::Outdated(message)
+            | Self::Setup(message)
             | Self::SkipWentAhead(message)
             | Self::ClockNote(message) => f.write_str(message),
             Self::SilentClient { client, what, last } => {

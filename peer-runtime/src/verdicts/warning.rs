@@ -131,6 +131,12 @@ pub enum Warning {
     /// other than SIGHUP, SIGUSR1 and SIGUSR2. Neither does a call that `eventually` or a history
     /// has given up.
     Lost,
+    /// The helper that has prepared the test may not have done what the test expects, and has
+    /// called `peer::warn`. `peer::servers` does so in these cases:
+    /// - `fixtures` is written between two migration steps, but runs after both.
+    /// - A migration function has returned a value that may hold a failure, and that `peer` cannot
+    ///   examine.
+    Setup,
 }
 
 impl Warning {
@@ -173,6 +179,7 @@ impl Warning {
             NothingAcknowledged | StrayFile(_) | StatesSkipped { .. } => Self::Exploration,
             FileNotCopied { .. } | LinkNotCopied { .. } => Self::Files,
             Outdated(_) => Self::Outdated,
+            Setup(_) => Self::Setup,
         }
     }
 

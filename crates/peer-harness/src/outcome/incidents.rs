@@ -171,7 +171,13 @@ fn is_missing_in_report(judged: &JudgedIncident) -> bool {
         _ if matches!(judged.preceding_drop, Some(PrecedingDrop::Server(_))) => true,
         _ => matches!(
             judged.warning_kind(),
-            Some(Warning::Child | Warning::Inspection | Warning::Answer | Warning::Outdated)
+            Some(
+                Warning::Child
+                    | Warning::Inspection
+                    | Warning::Answer
+                    | Warning::Outdated
+                    | Warning::Setup
+            )
         ),
     }
 }
