@@ -25,6 +25,7 @@
 //! | a fresh database | [`Postgres::database`], [`Redis::database`] |
 //! | the schema of your own migration tool | [`Postgres::migrate_with`] |
 //! | test data | [`Postgres::fixtures`] |
+//! | an ordinary role, to which grants and policies apply | [`Postgres::owner`] |
 //! | a server to kill, pause, cut off or power off | [`Postgres::start`], [`Redis::start`] |
 //!
 //! The futures of this module need no tokio runtime.

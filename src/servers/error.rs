@@ -1,11 +1,12 @@
 //! The error of this module.
 
+use std::collections::BTreeSet;
 use std::error::Error as StdError;
 use std::fmt;
 use std::io::{self, Write};
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 pub(super) type Result<T = (), E = Error> = std::result::Result<T, E>;
 
@@ -131,6 +132,16 @@ pub(super) fn print_note(text: impl fmt::Display) {
     let line = format!("peer: {text}\n");
     // Without standard error, nobody can be told.
     let _ = io::stderr().write_all(line.as_bytes());
+}
+
+/// Prints a note, unless this process has printed it before.
+pub(super) fn print_note_once(text: &str) {
+    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let mut printed = PRINTED.lock().unwrap_or_else(PoisonError::into_inner);
+    let is_new = printed.insert(text.to_owned());
+    if is_new {
+        print_note(text);
+    }
 }
 
 impl From<crate::Error> for Error {

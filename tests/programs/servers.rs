@@ -2,17 +2,20 @@
 
 mod cache;
 mod containers;
+mod data_migrations;
 mod databases;
 mod dumps;
 mod existing;
 mod faults;
 mod machines;
+mod owners;
 mod plain;
 mod reclaim;
 mod redis;
 mod reports;
 mod shims;
 mod storms;
+mod tool_results;
 mod tools;
 
 use std::path::PathBuf;

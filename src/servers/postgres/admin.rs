@@ -6,7 +6,7 @@
 use std::io;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -16,7 +16,7 @@ use super::mark::Run;
 use super::psql::{self, Psql};
 use super::session::Session;
 use crate::servers::blocking;
-use crate::servers::error::{ErrorKind, Result, print_note};
+use crate::servers::error::{ErrorKind, Result, print_note_once};
 
 /// The most sessions of a run. Each takes one of the server's connections.
 const SESSIONS: usize = 4;
@@ -34,22 +34,24 @@ pub(super) struct Admin {
     pub(super) socket_directory: Option<PathBuf>,
     /// On an existing server, the run that each new database is marked with.
     pub(super) run: Option<Run>,
+    /// On an existing server, the OID of the user of its URL.
+    pub(super) user_oid: Option<u32>,
 }
 
 impl Admin {
     /// Answers requests until this process exits, beginning with the session `first`.
-    pub(super) fn serve(psql: Psql, first: Session, run: Option<Run>) -> Result<Self> {
+    pub(super) fn serve(psql: Psql, first: Session) -> Result<Self> {
         let directory = crate::priv_dir()?;
         let pool = Pool {
             psql: psql.clone(),
             idle: Mutex::new(vec![first]),
-            note: Once::new(),
         };
         let served = UnixListener::bind(directory.join(SOCKET)).and_then(|it| pool.serve(&it));
         Ok(Self {
             psql,
             socket_directory: served.is_ok().then_some(directory),
-            run,
+            run: None,
+            user_oid: None,
         })
     }
 
@@ -68,13 +70,24 @@ impl Admin {
             .map_err(|error| ErrorKind::Connection.io_error("`psql` did not answer", error))?
     }
 
-    /// Prints a note if it is the first one of the run. It goes to the runner's standard error,
+    /// Does what [`print_once`](Self::print_once) does, without blocking.
+    pub(super) async fn note(&self, note: String) {
+        let admin = self.clone();
+        let print = move || {
+            admin.print_once(&note, psql::LIMIT);
+            Ok(())
+        };
+        // Without a thread, only the note is lost.
+        let _ = blocking::unblocked(print).await;
+    }
+
+    /// Prints a note, unless the run has printed it before. It goes to the runner's standard error,
     /// because nextest hides the output of a test that passes.
     pub(super) fn print_once(&self, note: &str, limit: Duration) {
         let request = format!("{NOTE}{note}");
         let send = |stream| exchange::ask(&stream, &request, Some(limit)).ok();
         if self.connect().and_then(send).is_none() {
-            print_note(note);
+            print_note_once(note);
         }
     }
 
@@ -86,7 +99,6 @@ impl Admin {
 struct Pool {
     psql: Psql,
     idle: Mutex<Vec<Session>>,
-    note: Once,
 }
 
 impl Pool {
@@ -108,7 +120,7 @@ impl Pool {
     fn answer(&self, stream: &UnixStream) -> io::Result<()> {
         let request = exchange::receive(stream)?;
         if let Some(note) = request.strip_prefix(NOTE) {
-            self.note.call_once(|| print_note(note));
+            print_note_once(note);
             return exchange::reply(stream, Ok(String::new()));
         }
         exchange::reply(stream, self.run(&request))

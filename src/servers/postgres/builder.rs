@@ -8,9 +8,10 @@ use super::installation::find_postgres;
 use super::locale::Locale;
 use super::process::{Config, objection, postgres_server};
 use super::server::Server;
-use super::steps::Step;
+use super::step_list::{StepList, resolve_paths};
+use super::steps::{Action, Step};
 use super::tool::MigrationTool;
-use super::{existing, own_server, templates};
+use super::{existing, own_server, owner, templates};
 use crate::StartOptions;
 use crate::servers::error::{Error, ErrorKind, WithKind};
 use crate::servers::launch::Edits;
@@ -40,11 +41,17 @@ pub fn postgres() -> Postgres {
 /// crash of a backend ends the whole server, and so fails its tests, unless you set
 /// `restart_after_crash`.
 ///
+/// Tests and migrations log in as that superuser, unless you set an [`owner`](Self::owner). Roles
+/// belong to the whole server, so a migration's `ALTER ROLE` also applies to the tests with other
+/// migrations. A line on standard error names such a change of a role's settings, attributes or
+/// memberships. With [`start`](Self::start), it reaches no other test.
+///
 /// # The cache
 /// The result of `initdb` is kept in `peer-initdb`, below `XDG_CACHE_HOME` or `~/.cache`: about
 /// 25 MB for each installation and locale. It never contains migrations. Each run verifies its
-/// checksums, and rebuilds it after damage or an upgrade. A new entry removes those that have been
-/// unused for a week. You can delete the directory between runs. If it cannot be created, or other
+/// checksums, and rebuilds it after damage or an upgrade. A new entry removes the intact entries
+/// that have been unused for a week, and nothing else. You can delete the directory between runs.
+/// If it cannot be created, or other
 /// users can write to it, each run calls `initdb`.
 ///
 /// # An existing server
@@ -76,7 +83,7 @@ pub fn postgres() -> Postgres {
 /// | a test that has failed | by the next run of the same machine, user and target directory, or by any run after a week |
 /// | a killed test or run | by the next run |
 ///
-/// A later run drops only the databases of the same role that still have the name and the comment
+/// A later run drops only the databases that its own user has created, and that still have the name and the comment
 /// that `peer` gave them. So rename a database to keep it. It spares all databases of a run while
 /// one of them has a client, or while that run holds its advisory lock. A run that cannot reach
 /// the server for more than a second may therefore lose its databases to a run that can.
@@ -84,9 +91,8 @@ pub fn postgres() -> Postgres {
 #[must_use = "nothing starts until you call `database` or `start`"]
 pub struct Postgres {
     versions: Versions,
-    /// SQL files and tools, in the order of the calls.
-    migrations: Vec<Step>,
-    fixtures: Vec<PathBuf>,
+    steps: StepList,
+    owner: Option<String>,
     locale: Option<String>,
     settings: Settings,
     files: Vec<PathBuf>,
@@ -133,10 +139,13 @@ impl Postgres {
     /// URL as an argument, call `peer::run` in a function.
     ///
     /// Several calls, and those of [`migrations`](Self::migrations), apply in their order. Together
-    /// they may take ten minutes, which do not count for the `timetrap` of a test. An error or a
-    /// panic fails all tests that need them. If the first test is killed, another begins again on a
+    /// they may take ten minutes, which do not count for the `timetrap` of a test. A
+    /// [failure](MigrationTool) fails all tests that need them. If the first test is killed, another begins again on a
     /// new database. The run's server logs nothing about a template, so return the tool's error.
     /// After 10 s, which `PEER_TIMETRAP_FACTOR` multiplies, a note says where the tool waits.
+    ///
+    /// All copies have the same results of `now()` and `random()`. So a row that a migration has
+    /// stamped with the time is older in each later test.
     ///
     /// # Which tests share the result
     /// | the tool | runs once for |
@@ -155,13 +164,17 @@ impl Postgres {
     /// file through `crate::` or `super::`, is behind `#[path]`, or runs from a nextest archive.
     /// Roles belong to the whole server, so a second run there finds those of the first.
     pub fn migrate_with<Form>(mut self, tool: impl MigrationTool<Form>) -> Self {
-        self.migrations.push(Step::Tool(tool.into_tool()));
+        self.steps.push(Action::Tool(tool.into_tool()));
         self
     }
 
     /// Adds a plain SQL file, or a directory of them. They run once in a test run, and each test
     /// gets a copy of the result. A relative path starts at the working directory, which cargo sets
     /// to the root of the package.
+    ///
+    /// The call keeps its place among the other calls of this method and of
+    /// [`migrate_with`](Self::migrate_with). So to test a data migration, load the old rows with it,
+    /// between the earlier migrations and the one under test.
     ///
     /// If a tool applies these files in production, use [`migrate_with`](Self::migrate_with). This
     /// method fills no table of versions, and has the following rules for every directory.
@@ -198,21 +211,85 @@ impl Postgres {
     /// versions that appears during a test. With [`start`](Self::start), only a failed test is
     /// checked for that table.
     pub fn migrations(mut self, path: impl Into<PathBuf>) -> Self {
-        match self.migrations.last_mut() {
-            Some(Step::Migrations(paths)) => paths.push(path.into()),
-            _ => self.migrations.push(Step::Migrations(vec![path.into()])),
-        }
+        self.steps.push(Action::Migrations(vec![path.into()]));
         self
     }
 
     /// Adds SQL files with test data, as in `fixtures(["tests/users.sql"])`. They run in their
     /// order on a copy of the migrated database, so another list does not repeat the migrations.
     ///
+    /// They run after all migrations, wherever this call is written. Between two migration steps,
+    /// it gives a [warning](crate::Warning::Setup); load such rows with
+    /// [`migrations`](Self::migrations).
+    ///
     /// Each list runs once in a test run, and keeps a template until that run ends. Its tests thus
     /// get the same results of `now()` and `random()`. Paths, directories and transactions follow
     /// the rules of [`migrations`](Self::migrations), but a file has no down section.
     pub fn fixtures<I: IntoIterator<Item: Into<PathBuf>>>(mut self, files: I) -> Self {
-        self.fixtures.extend(files.into_iter().map(Into::into));
+        let paths = files.into_iter().map(Into::into).collect();
+        self.steps.push(Action::Fixtures(paths));
+        self
+    }
+
+    /// Gives the database to an ordinary role with this name. The test and all steps log in as that
+    /// role, so grants and row level security apply as in production. Default: the superuser
+    /// `postgres`, to whom neither applies.
+    ///
+    /// ```no_run
+    /// # use peer::servers::postgres;
+    /// # async fn migrate(url: &str) -> peer::Result { Ok(()) }
+    /// # async fn test() -> peer::Result {
+    /// let db = postgres().owner("app").migrate_with(migrate).database().await?;
+    /// assert_eq!(db.sql("SELECT current_user").await?, "app");
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// The role exists before the first step, so a migration can name it, but may create it only
+    /// if it is missing. It has the superuser's password, which a migration must not change, and
+    /// may create neither roles nor databases. For a step that needs more, see
+    /// [`as_superuser`](Self::as_superuser).
+    ///
+    /// The policies of a table apply to its owner only after `FORCE ROW LEVEL SECURITY`. With or
+    /// without this option, a line on standard error names the tables whose policies do not apply
+    /// to the test. `peer` looks for them after the steps. If there are no steps, it looks when a
+    /// test with a [`database`](Self::database) has passed. The line fails no test.
+    ///
+    /// # On an existing server
+    /// If the role is missing, the user of `PEER_POSTGRES_URL` creates it, and so needs
+    /// `CREATEROLE`. The statement has the URL's password, which a server with `log_statement` logs.
+    /// The last run drops that role, unless it still owns a database or has a right elsewhere.
+    ///
+    /// Any other role is neither changed nor dropped. It must accept the URL's password, and the
+    /// URL's user must be a member of it, or a superuser. Both hold if it is the URL's user itself.
+    /// A role that is a superuser or has `BYPASSRLS` is refused.
+    pub fn owner(mut self, role: impl Into<String>) -> Self {
+        self.owner = Some(role.into());
+        self
+    }
+
+    /// Runs the preceding call of [`migrate_with`](Self::migrate_with),
+    /// [`migrations`](Self::migrations) or [`fixtures`](Self::fixtures) as the superuser, and not
+    /// as the [`owner`](Self::owner). On an existing server, that is the user of
+    /// `PEER_POSTGRES_URL`. Without `owner`, it changes nothing.
+    ///
+    /// ```no_run
+    /// # use peer::servers::postgres;
+    /// # async fn migrate(url: &str) -> peer::Result { Ok(()) }
+    /// # async fn test() -> peer::Result {
+    /// let db = postgres()
+    ///     .owner("app")
+    ///     .migrations("tests/extensions.sql")
+    ///     .as_superuser()
+    ///     .migrate_with(migrate)
+    ///     .database()
+    ///     .await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// The superuser owns what the step creates, so the test has only the rights that the step
+    /// grants to its role.
+    pub fn as_superuser(mut self) -> Self {
+        self.steps.run_last_as_superuser();
         self
     }
 
@@ -242,7 +319,7 @@ impl Postgres {
     /// Adds files to the server's data directory, such as `pg_hba.conf`, `server.crt` and
     /// `server.key`. They keep their names, belong to the server's user, and have the mode 600.
     ///
-    /// A `pg_hba.conf` must admit `postgres` over TCP without TLS, by the method `trust` or `md5`.
+    /// A `pg_hba.conf` must admit `postgres`, and an [`owner`](Self::owner), over TCP without TLS, by the method `trust` or `md5`.
     pub fn files<I: IntoIterator<Item: Into<PathBuf>>>(mut self, files: I) -> Self {
         self.files.extend(files.into_iter().map(Into::into));
         self
@@ -280,7 +357,7 @@ impl Postgres {
         if existing::url()?.is_none() {
             let config = self.config().await?;
             let server = postgres_server(config).await.with_kind(ErrorKind::Start)?;
-            return templates::database(server, Locale::Default, steps).await;
+            return templates::database(server, Locale::Default, self.owner, steps).await;
         }
 
         let options = [
@@ -292,7 +369,7 @@ impl Postgres {
         let version = server.psql.version;
         self.versions.check(existing::VARIABLE, version)?;
         let locale = Locale::parse(self.locale.as_deref(), version)?;
-        templates::database(server, locale, steps).await
+        templates::database(server, locale, self.owner, steps).await
     }
 
     /// Starts a server for the calling test alone, even if `PEER_POSTGRES_URL` is set. Its database
@@ -310,20 +387,15 @@ impl Postgres {
     /// The same as for [`database`](Self::database).
     pub async fn start(self) -> Result<Server, Error> {
         let steps = self.steps()?;
-        own_server::start(self.config().await?, steps, &self.edits).await
+        let config = self.config().await?;
+        own_server::start(config, self.owner, steps, &self.edits).await
     }
 
     fn steps(&self) -> Result<Vec<Step>, Error> {
-        let mut steps = self.migrations.clone();
-        for step in &mut steps {
-            if let Step::Migrations(paths) = step {
-                *paths = resolve("migrations", paths)?;
-            }
+        if let Some(role) = &self.owner {
+            owner::check_name(role)?;
         }
-        if !self.fixtures.is_empty() {
-            steps.push(Step::Fixtures(resolve("fixtures", &self.fixtures)?));
-        }
-        Ok(steps)
+        self.steps.resolve()
     }
 
     async fn config(&self) -> Result<Config, Error> {
@@ -333,7 +405,7 @@ impl Postgres {
             .files
             .iter()
             .map(|file| PathBuf::from(file.file_name().unwrap_or_default()));
-        let files = names.zip(resolve("files", &self.files)?).collect();
+        let files = names.zip(resolve_paths("files", &self.files)?).collect();
 
         let installation = find_postgres(self.versions).await?;
         Ok(Config {
@@ -343,15 +415,4 @@ impl Postgres {
             files,
         })
     }
-}
-
-/// Gives each path the one spelling that is the same for the tests of all packages.
-fn resolve(option: &str, paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
-    let resolve = |path: &PathBuf| {
-        let shown = std::path::absolute(path).unwrap_or_default();
-        path.canonicalize()
-            .map_err(|error| Error::file(&format!("read the `{option}` at"), &shown, error))
-            .with_kind(ErrorKind::InvalidInput)
-    };
-    paths.iter().map(resolve).collect()
 }

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::admin::Admin;
 use super::gate::Gate;
 use super::mark::Mark;
-use super::psql::Psql;
-use super::{dump, name, statements, version_table};
+use super::psql::{Logins, Psql};
+use super::{dump, name, policies, statements, version_table};
 use crate::servers::error::{Error, ErrorKind, WithKind, print_note};
 use crate::servers::hold::Hold;
 
@@ -44,6 +44,8 @@ pub struct Database {
     server: Admin,
     source: Source,
     name: String,
+    /// The role with which this handle logs in.
+    user: String,
     url: String,
     hold: Hold,
     /// `None` in any process but the one that has created the database.
@@ -57,6 +59,10 @@ pub(super) struct Source {
     pub(super) template: String,
     /// Further options of `CREATE DATABASE`.
     pub(super) options: String,
+    /// The role of the option `owner`.
+    pub(super) owner: Option<String>,
+    /// Whether no step has prepared the template, so that the test makes its own schema.
+    pub(super) is_empty: bool,
     /// Whether only SQL files have migrated the template, and no table records their versions.
     pub(super) lacks_versions: bool,
 }
@@ -67,6 +73,8 @@ impl Source {
             // A connection to `template1` would prevent its copy.
             template: "template0".to_owned(),
             options: String::new(),
+            owner: None,
+            is_empty: false,
             lacks_versions: false,
         }
     }
@@ -79,7 +87,8 @@ impl Database {
         let is_dumped = Arc::default();
         let gate = database.create_on_server(Arc::clone(&is_dumped)).await?;
 
-        let psql = database.psql();
+        // Row level security would hide rows from the dump of an ordinary role.
+        let psql = database.logins().superuser;
         if psql.is_existing {
             crate::comment(format!("database: {}", psql.url));
         } else {
@@ -106,10 +115,21 @@ impl Database {
 
     fn new(server: &Admin, source: Source, is_template: bool) -> Self {
         let name = name::of_test(&crate::test_name());
+        let user = source
+            .owner
+            .as_ref()
+            .unwrap_or(&server.psql.url.user)
+            .clone();
         Self {
             server: server.clone(),
             source,
-            url: server.psql.url.with_database(&name).complete(),
+            url: server
+                .psql
+                .with_database(&name)
+                .with_user(&user)
+                .url
+                .complete(),
+            user,
             name,
             hold: Hold::default(),
             is_template: Some(Arc::new(AtomicBool::new(is_template))),
@@ -130,9 +150,13 @@ impl Database {
         } else {
             ""
         };
+        let owner = match &self.source.owner {
+            Some(role) => format!("OWNER {}", statements::quote_identifier(role)),
+            None => String::new(),
+        };
         let name = &self.name;
         let mut script =
-            format!("CREATE DATABASE {name} TEMPLATE {template} {options} {strategy};");
+            format!("CREATE DATABASE {name} TEMPLATE {template} {owner} {options} {strategy};");
         script += &self.mark_statement(false);
         if template.starts_with(name::PREFIX) {
             script += &statements::copy_settings(name, template);
@@ -164,10 +188,12 @@ impl Database {
         let Some(run) = self.server.run else {
             return String::new();
         };
+        let has_owner = self.source.owner.is_some();
         let mark = Mark {
             database: self.name.clone(),
             run,
             has_failed,
+            creator: self.server.user_oid.filter(|_| has_owner),
         };
         format!("COMMENT ON DATABASE {} IS '{}';", self.name, mark.comment())
     }
@@ -182,6 +208,10 @@ impl Database {
         // The report of a test with a dump has this note.
         if !is_template && (has_passed || !is_dumped) {
             self.note_second_migration();
+        }
+
+        if !is_template && has_passed && self.source.is_empty {
+            crate::block_on(self.note_bypassed_policies());
         }
 
         if is_template {
@@ -215,6 +245,13 @@ impl Database {
         }
     }
 
+    pub(super) async fn note_bypassed_policies(&self) {
+        if let Some(note) = policies::note_if_bypassed(&self.logins().of_test()).await {
+            self.server.note(note).await;
+        }
+    }
+
+    /// Proof of ownership: this process has created the database, with 64 random bits in its name.
     fn drop_from_server(self) {
         let Self {
             server, name, hold, ..
@@ -236,8 +273,37 @@ impl Database {
         }
     }
 
-    pub(super) fn psql(&self) -> Psql {
-        self.server.psql.with_database(&self.name)
+    pub(super) fn logins(&self) -> Logins {
+        Logins {
+            superuser: self.server.psql.with_database(&self.name),
+            owner: self.source.owner.clone(),
+        }
+    }
+
+    fn psql(&self) -> Psql {
+        self.logins().superuser.with_user(&self.user)
+    }
+
+    /// Returns a handle to the same database that logs in as the superuser, and not as the role of
+    /// the option [`owner`](super::Postgres::owner). On an existing server, that is the user of
+    /// `PEER_POSTGRES_URL`.
+    ///
+    /// A policy hides rows from the owner. So use this handle to assert that a row does not exist:
+    ///
+    /// ```no_run
+    /// # async fn test(db: peer::servers::Database) -> peer::Result {
+    /// let count = db.as_superuser().sql("SELECT count(*) FROM notes").await?;
+    /// assert_eq!(count, "0");
+    /// # Ok(()) }
+    /// ```
+    #[must_use = "the original handle keeps its role"]
+    pub fn as_superuser(&self) -> Self {
+        let url = self.logins().superuser.url;
+        Self {
+            url: url.complete(),
+            user: url.user,
+            ..self.clone()
+        }
     }
 
     /// Returns the URL for a client, such as
@@ -263,9 +329,10 @@ impl Database {
         self.server.psql.url.port()
     }
 
-    /// Returns the user who owns the database.
+    /// Returns the user of [`url`](Self::url). That is the owner of the database, except after
+    /// [`as_superuser`](Self::as_superuser).
     pub fn user(&self) -> &str {
-        &self.server.psql.url.user
+        &self.user
     }
 
     /// Returns the password of that user. It is empty if neither `PEER_POSTGRES_URL` nor
@@ -321,6 +388,11 @@ impl Database {
     /// # Errors
     /// Fails if a shared function has returned this database, or if the server cannot be reached.
     pub async fn into_template(self) -> Result<Template, Error> {
+        self.note_bypassed_policies().await;
+        self.close_as_template().await
+    }
+
+    pub(super) async fn close_as_template(self) -> Result<Template, Error> {
         let Some(is_template) = &self.is_template else {
             return Err(ErrorKind::InvalidInput.error(
                 "other tests may use this database; call `into_template` in the shared function \
@@ -366,8 +438,9 @@ impl Template {
     pub(super) fn as_source(&self) -> Source {
         Source {
             template: self.database.name.clone(),
-            options: String::new(),
+            owner: self.database.source.owner.clone(),
             lacks_versions: self.lacks_versions,
+            ..Source::empty()
         }
     }
 }

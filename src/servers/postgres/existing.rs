@@ -18,10 +18,11 @@ use crate::servers::versions::major;
 
 pub(super) const VARIABLE: &str = "PEER_POSTGRES_URL";
 
-/// Asks for the server's version and time, and for what libpq has made of the URL and of its
+/// Asks for the server's version and time, the user's OID, and what libpq has made of the URL and of its
 /// variables.
 const DESCRIBE: &str = "
     SHOW server_version; SELECT extract(epoch FROM now())::bigint;
+    SELECT oid FROM pg_roles WHERE rolname = user;
     SELECT :'HOST'; SELECT :'PORT'; SELECT :'USER'; SELECT :'DBNAME'";
 
 pub(super) fn url() -> Result<Option<Url>> {
@@ -47,7 +48,7 @@ async fn existing_server(program: PathBuf) -> Result<Admin> {
     let mut session = Session::open(psql.command())?;
     let answer = session.run(DESCRIBE).map_err(|it| it.below(&headline))?;
     let rows: Vec<&str> = answer.lines().collect();
-    let [version, now, host, port, user, database] = rows[..] else {
+    let [version, now, user_oid, host, port, user, database] = rows[..] else {
         return Err(ErrorKind::Connection.error(format!("{headline}: it answers `{answer}`")));
     };
 
@@ -65,7 +66,11 @@ async fn existing_server(program: PathBuf) -> Result<Admin> {
         began: now.parse().unwrap_or_default(),
     };
     reclaim::hold_lock(psql.clone(), run).map_err(|it| it.below(&headline))?;
-    let server = Admin::serve(psql, session, Some(run))?;
+    let server = Admin {
+        run: Some(run),
+        user_oid: user_oid.parse().ok(),
+        ..Admin::serve(psql, session)?
+    };
     if let Err(error) = reclaim::drop_abandoned(&server, run).await {
         print_note(error.below("cannot look for the databases of earlier runs"));
     }

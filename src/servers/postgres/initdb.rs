@@ -56,6 +56,8 @@ pub(super) struct Data {
     pub(super) password: String,
     /// Whether only SQL files have migrated it, and no table records their versions.
     pub(super) lacks_versions: bool,
+    /// The note about its row level security that the run has printed.
+    pub(super) policy_note: Option<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -95,6 +97,7 @@ pub(super) async fn initdb(installation: Installation, locale: Locale) -> Result
             path,
             password,
             lacks_versions: false,
+            policy_note: None,
         },
         run_password: new_password(),
     })

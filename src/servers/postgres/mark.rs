@@ -24,6 +24,8 @@ pub(super) struct Mark {
     pub(super) run: Run,
     /// Whether its test has ended with a failure.
     pub(super) has_failed: bool,
+    /// The OID of the user who has created the database, if another role owns it.
+    pub(super) creator: Option<u32>,
 }
 
 impl Mark {
@@ -33,10 +35,14 @@ impl Mark {
             checkout,
             began,
         } = self.run;
-        format!(
+        let mut comment = format!(
             "name={} run={id} checkout={checkout} began={began} failed={}",
             self.database, self.has_failed
-        )
+        );
+        if let Some(creator) = self.creator {
+            comment += &format!(" creator={creator}");
+        }
+        comment
     }
 
     /// Returns `None` unless a run has written this comment for this database.
@@ -51,6 +57,7 @@ impl Mark {
                 began: field("began=")?.parse().ok()?,
             },
             has_failed: field("failed=")?.parse().ok()?,
+            creator: field("creator=").and_then(|oid| oid.parse().ok()),
         };
         (mark.comment() == comment).then_some(mark)
     }
@@ -77,6 +84,8 @@ mod tests {
         assert!(Mark::parse("peer_renamed", FAILED).is_none());
         assert!(Mark::parse("peer_a", &format!("{FAILED} keep")).is_none());
         assert!(Mark::parse("peer_a", "").is_none());
+        assert!(Mark::parse("peer_a", &format!("{FAILED} creator=10")).is_some());
+        assert!(Mark::parse("peer_a", &format!("{FAILED} creator=me")).is_none());
     }
 
     #[test]

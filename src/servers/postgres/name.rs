@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, DefaultHasher, Hash, Hasher, RandomState};
 pub(super) const PREFIX: &str = "peer_";
 
 /// PostgreSQL truncates longer names.
-const LONGEST: usize = 63;
+pub(super) const LONGEST: usize = 63;
 
 /// Returns 64 random bits as text. The keys of the hash come from the operating system, and differ
 /// for each call.

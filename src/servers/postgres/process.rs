@@ -72,7 +72,7 @@ pub(super) fn objection(name: &str, value: &str) -> Option<&'static str> {
 #[crate::shared(timetrap = "10m", crate = "crate")]
 pub(super) async fn postgres_server(config: Config) -> Result<Admin> {
     let (_, psql, session) = config.start_empty(SHARED).await?;
-    Admin::serve(psql, session, None)
+    Admin::serve(psql, session)
 }
 
 impl Config {

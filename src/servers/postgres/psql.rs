@@ -26,6 +26,24 @@ pub(in crate::servers) struct Psql {
     pub(super) is_existing: bool,
 }
 
+/// The two ways to log in to one database.
+#[derive(Clone)]
+pub(super) struct Logins {
+    /// On an existing server, this is the user of its URL.
+    pub(super) superuser: Psql,
+    /// The role of the option `owner`.
+    pub(super) owner: Option<String>,
+}
+
+impl Logins {
+    pub(super) fn of_test(&self) -> Psql {
+        match &self.owner {
+            Some(owner) => self.superuser.with_user(owner),
+            None => self.superuser.clone(),
+        }
+    }
+}
+
 /// A [`Psql`] whose database is not known yet.
 #[derive(Clone)]
 pub(in crate::servers) struct Client {
@@ -51,6 +69,13 @@ impl Psql {
             url: self.url.with_database(name),
             ..self.clone()
         }
+    }
+
+    /// Keeps the password, which the role of the option `owner` shares with the superuser.
+    pub(super) fn with_user(&self, user: &str) -> Self {
+        let mut psql = self.clone();
+        psql.url.user = user.to_owned();
+        psql
     }
 
     /// Runs statements in a new process.

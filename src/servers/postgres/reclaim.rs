@@ -27,7 +27,8 @@ const CANDIDATES: &str = "
         SELECT FROM pg_stat_activity WHERE datid = pg_database.oid AND usesysid IS NOT NULL
     ), description
     FROM pg_database, shobj_description(oid, 'pg_database') description
-    WHERE pg_get_userbyid(datdba) = current_user
+    WHERE (pg_get_userbyid(datdba) = current_user
+            OR description LIKE '% creator=' || (SELECT oid FROM pg_roles WHERE rolname = user))
         AND datname ~ '^peer_[a-z0-9_]+$' AND description ~ '^[a-z0-9_= ]+$'";
 
 /// Holds the lock of `run` until this process exits.
@@ -51,6 +52,14 @@ pub(super) fn hold_lock(server: Psql, run: Run) -> Result {
     .map_err(|error| ErrorKind::Other.io_error("cannot start a thread", error))
 }
 
+/// Selects the ids of the runs that hold their lock.
+pub(super) fn live_runs_query() -> String {
+    format!("SELECT objid FROM pg_locks WHERE locktype = 'advisory' AND classid = {LOCK_CLASS}")
+}
+
+/// Proof of ownership: this user has created the database, and it still has the name and the exact
+/// comment that a run has given it. That run holds no lock, and none of its databases has a client.
+/// The age only selects among such databases.
 pub(super) async fn drop_abandoned(server: &Admin, own: Run) -> Result {
     let mut marks = abandoned(server, own).await?;
     if marks.iter().any(|mark| !mark.has_failed) {
@@ -72,11 +81,7 @@ pub(super) async fn drop_abandoned(server: &Admin, own: Run) -> Result {
 async fn abandoned(server: &Admin, own: Run) -> Result<Vec<Mark>> {
     // A run takes its lock before it creates a database, so the locks must be read last.
     let candidates = server.sql(CANDIDATES.to_owned()).await?;
-    let locks = server
-        .sql(format!(
-            "SELECT objid FROM pg_locks WHERE locktype = 'advisory' AND classid = {LOCK_CLASS}"
-        ))
-        .await?;
+    let locks = server.sql(live_runs_query()).await?;
     let mut live_runs: Vec<u32> = locks.lines().filter_map(|id| id.parse().ok()).collect();
 
     let mut marks = Vec::new();

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::psql::Psql;
+use super::psql::{Logins, Psql};
 use crate::Peer;
 use crate::servers::error::Error;
 use crate::servers::launch::stands_for_peer;
@@ -22,19 +22,34 @@ use crate::servers::launch::stands_for_peer;
 #[derive(Clone)]
 pub struct Server {
     peer: Peer,
+    /// The login of this handle.
     psql: Psql,
+    superuser: Psql,
     url: String,
 }
 
 stands_for_peer!(Server);
 
 impl Server {
-    pub(super) fn new(peer: Peer, psql: Psql) -> Self {
+    pub(super) fn new(peer: Peer, logins: Logins) -> Self {
+        let psql = logins.of_test();
         Self {
             peer,
             url: psql.url.complete(),
             psql,
+            superuser: logins.superuser,
         }
+    }
+
+    /// Returns a handle to the same server that logs in as the superuser, as
+    /// [`Database::as_superuser`](super::Database::as_superuser) does.
+    #[must_use = "the original handle keeps its role"]
+    pub fn as_superuser(&self) -> Self {
+        let logins = Logins {
+            superuser: self.superuser.clone(),
+            owner: None,
+        };
+        Self::new(self.peer.clone(), logins)
     }
 
     /// Returns the URL of the database `postgres`, with the user and the password. A restart does
@@ -43,7 +58,8 @@ impl Server {
         &self.url
     }
 
-    /// Returns the password of the superuser `postgres`.
+    /// Returns the password of the superuser `postgres`, and of the role of the option
+    /// [`owner`](super::Postgres::owner).
     pub fn password(&self) -> &str {
         &self.psql.url.password
     }

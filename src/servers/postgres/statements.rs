@@ -1,4 +1,13 @@
-//! The longer scripts that manage databases. Their names never need quotes.
+//! The longer scripts that manage databases. The names of databases never need quotes.
+
+pub(super) fn quote_identifier(name: &str) -> String {
+    format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+/// This form means the same with any value of `standard_conforming_strings`.
+pub(super) fn quote_literal(text: &str) -> String {
+    format!("E'{}'", text.replace('\\', r"\\").replace('\'', "''"))
+}
 
 /// Gives a copy the settings and the rights of its template, which `CREATE DATABASE` leaves out.
 pub(super) fn copy_settings(name: &str, template: &str) -> String {
@@ -13,7 +22,7 @@ pub(super) fn copy_settings(name: &str, template: &str) -> String {
             CASE WHEN setrole <> 0 THEN format('ROLE %s IN', setrole::regrole) END)
         FROM pg_db_role_setting, unnest(setconfig) pair
         WHERE setdatabase = (SELECT oid FROM pg_database WHERE datname = '{template}') \gexec
-        SELECT 'REVOKE ALL ON DATABASE {name} FROM PUBLIC, CURRENT_USER', (
+        SELECT 'REVOKE ALL ON DATABASE {name} FROM PUBLIC, ' || datdba::regrole, (
             SELECT string_agg(format('GRANT %s ON DATABASE {name} TO %s %s', privilege_type,
                 CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
                 CASE WHEN is_grantable THEN 'WITH GRANT OPTION' END), ';')

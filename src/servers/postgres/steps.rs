@@ -6,7 +6,7 @@ use std::sync::Once;
 use serde::{Deserialize, Serialize};
 
 use super::name::hash;
-use super::psql::{Client, Psql};
+use super::psql::{Client, Logins, Psql};
 use super::tool::{Attempt, Offer, Tool, ask_for_run};
 use super::{plain, slow_step};
 use crate::Scope;
@@ -15,7 +15,13 @@ use crate::servers::error::{ErrorKind, Result, print_note};
 
 /// A step, as the process of a test has it.
 #[derive(Clone, Debug)]
-pub(super) enum Step {
+pub(super) struct Step {
+    pub(super) action: Action,
+    pub(super) as_superuser: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Action {
     Migrations(Vec<PathBuf>),
     Tool(Tool),
     Fixtures(Vec<PathBuf>),
@@ -23,11 +29,28 @@ pub(super) enum Step {
 
 /// A step, as an argument of a shared function.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) enum SharedStep {
+pub(super) struct SharedStep {
+    action: SharedAction,
+    as_superuser: bool,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+enum SharedAction {
     Migrations(Vec<PathBuf>),
     Tool { socket: PathBuf },
     Fixtures(Vec<PathBuf>),
 }
+
+/// How the server says that a role lacks a right.
+const MISSING_RIGHT_MESSAGES: [&str; 7] = [
+    "permission denied",
+    "must be superuser",
+    "must be owner",
+    "must be member",
+    "must be able to SET ROLE",
+    "must have admin option",
+    "row-level security",
+];
 
 /// Divides the steps of a builder by where they run.
 #[derive(Default)]
@@ -44,12 +67,12 @@ impl Plan {
     pub(super) fn new(steps: Vec<Step>, has_sockets: bool) -> Self {
         let mut plan = Self::default();
         for step in steps {
-            match step {
+            match step.action {
                 _ if !plan.for_each_test.is_empty() => plan.for_each_test.push(step),
-                Step::Tool(Tool { identity, .. }) if identity.is_none() || !has_sockets => {
+                Action::Tool(Tool { identity, .. }) if identity.is_none() || !has_sockets => {
                     plan.for_each_test.push(step);
                 }
-                Step::Fixtures(_) => plan.fixtures.push(step),
+                Action::Fixtures(_) => plan.fixtures.push(step),
                 _ => plan.migrations.push(step),
             }
         }
@@ -57,7 +80,9 @@ impl Plan {
     }
 
     pub(super) fn shares_a_tool(&self) -> bool {
-        self.migrations.iter().any(|it| matches!(it, Step::Tool(_)))
+        self.migrations
+            .iter()
+            .any(|it| matches!(it.action, Action::Tool(_)))
     }
 
     /// The steps of each template, and the kind of their errors.
@@ -71,15 +96,14 @@ impl Plan {
     }
 
     /// Runs the steps that no template has.
-    pub(super) async fn finish(self, database: Psql) -> Result {
-        if self.for_each_test.is_empty() {
-            return Ok(());
-        }
+    pub(super) async fn finish(self, logins: Logins) -> Result {
         let scope = crate::scope();
         unblocked(move || {
             let _entered = scope.as_ref().map(Scope::enter);
             for step in &self.for_each_test {
-                step.run(&database)?;
+                run_as(&logins, step.as_superuser, |database| {
+                    step.action.run(database)
+                })?;
             }
             Ok(())
         })
@@ -121,15 +145,19 @@ impl Sharing {
         let mut shared_steps = Vec::new();
         let mut offers = Vec::new();
         for (index, step) in steps.iter().cloned().enumerate() {
-            shared_steps.push(match step {
-                Step::Migrations(paths) => SharedStep::Migrations(paths),
-                Step::Fixtures(paths) => SharedStep::Fixtures(paths),
-                Step::Tool(tool) => {
+            let action = match step.action {
+                Action::Migrations(paths) => SharedAction::Migrations(paths),
+                Action::Fixtures(paths) => SharedAction::Fixtures(paths),
+                Action::Tool(tool) => {
                     let name = hash((self.key, &identities, index, attempt));
                     let socket = self.socket_directory.join(format!("{name:016x}"));
                     offers.extend(Offer::make(&socket, tool, self.client.clone())?);
-                    SharedStep::Tool { socket }
+                    SharedAction::Tool { socket }
                 }
+            };
+            shared_steps.push(SharedStep {
+                action,
+                as_superuser: step.as_superuser,
             });
         }
         Ok((shared_steps, offers))
@@ -137,13 +165,28 @@ impl Sharing {
 }
 
 impl Step {
-    fn identity(&self) -> u64 {
-        match self {
-            Self::Migrations(paths) | Self::Fixtures(paths) => hash(paths),
-            Self::Tool(tool) => hash(tool.identity),
+    pub(super) fn is_migration(&self) -> bool {
+        !matches!(self.action, Action::Fixtures(_))
+    }
+
+    /// Returns the files of a step that loads at least one fixture.
+    pub(super) fn fixtures(&self) -> Option<&[PathBuf]> {
+        match &self.action {
+            Action::Fixtures(paths) if !paths.is_empty() => Some(paths),
+            _ => None,
         }
     }
 
+    fn identity(&self) -> u64 {
+        let action = match &self.action {
+            Action::Migrations(paths) | Action::Fixtures(paths) => hash(paths),
+            Action::Tool(tool) => hash(tool.identity),
+        };
+        hash((action, self.as_superuser))
+    }
+}
+
+impl Action {
     fn run(&self, database: &Psql) -> Result {
         match self {
             Self::Migrations(paths) => migrate(database, paths).map(drop),
@@ -156,6 +199,39 @@ impl Step {
             }
         }
     }
+}
+
+/// Runs a step with its role. If that is the owner and lacks a right, the error says what to write.
+fn run_as<T>(
+    logins: &Logins,
+    as_superuser: bool,
+    step: impl FnOnce(&Psql) -> Result<T>,
+) -> Result<T> {
+    let Some(owner) = &logins.owner else {
+        return step(&logins.superuser);
+    };
+    let database = if as_superuser {
+        logins.superuser.clone()
+    } else {
+        logins.of_test()
+    };
+
+    step(&database).map_err(|error| {
+        let message = error.to_string();
+        // A tool's error may have a backslash before each quote.
+        let owner_exists = format!("role \"{owner}\" already exists");
+        if message.replace("\\\"", "\"").contains(&owner_exists) {
+            return error.help("the option `owner` creates this role before the first step");
+        }
+        let lacks_right = MISSING_RIGHT_MESSAGES.iter().any(|it| message.contains(it));
+        if lacks_right && !as_superuser {
+            return error.help(&format!(
+                "this step runs as the ordinary role `{owner}`; if it needs a superuser, write \
+                 `.as_superuser()` after it"
+            ));
+        }
+        error
+    })
 }
 
 fn migrate(database: &Psql, paths: &[PathBuf]) -> Result<Applied> {
@@ -189,17 +265,23 @@ pub(super) struct Applied {
 }
 
 /// Runs the steps of a shared function.
-pub(super) async fn apply(steps: Vec<SharedStep>, database: Psql) -> Result<Attempt<Applied>> {
+pub(super) async fn apply(steps: Vec<SharedStep>, logins: Logins) -> Result<Attempt<Applied>> {
     unblocked(move || {
         let mut lacks_versions = false;
         for step in steps {
-            match step {
-                SharedStep::Migrations(paths) => {
-                    lacks_versions = migrate(&database, &paths)?.lacks_versions;
+            let as_superuser = step.as_superuser;
+            match step.action {
+                SharedAction::Migrations(paths) => {
+                    let applied = run_as(&logins, as_superuser, |it| migrate(it, &paths))?;
+                    lacks_versions = applied.lacks_versions;
                 }
-                SharedStep::Fixtures(paths) => load_fixtures(&database, &paths)?,
-                SharedStep::Tool { socket } => {
-                    if let Attempt::Abandoned = ask_for_run(&socket, &database.url)? {
+                SharedAction::Fixtures(paths) => {
+                    run_as(&logins, as_superuser, |it| load_fixtures(it, &paths))?;
+                }
+                SharedAction::Tool { socket } => {
+                    let attempt =
+                        run_as(&logins, as_superuser, |it| ask_for_run(&socket, &it.url))?;
+                    if let Attempt::Abandoned = attempt {
                         return Ok(Attempt::Abandoned);
                     }
                     lacks_versions = false;

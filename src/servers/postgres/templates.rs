@@ -4,20 +4,21 @@ use super::admin::Admin;
 use super::database::{Database, Source, Template};
 use super::locale::{self, Locale};
 use super::name::hash;
+use super::owner;
 use super::psql::Client;
+use super::side_effects::ServerSnapshot;
 use super::steps::{self, Plan, SharedStep, Sharing, Step};
 use super::tool::Attempt;
 use crate::servers::error::{ErrorKind, Result, WithKind, print_note};
 
-/// Lists the settings and the rights of the databases that belong to no test.
-const OTHER_DATABASES: &str = "
-    SELECT datname, md5(concat(datacl, ARRAY(
-        SELECT setconfig::text FROM pg_db_role_setting
-        WHERE setdatabase = pg_database.oid ORDER BY setrole)))
-    FROM pg_database WHERE datname !~ '^peer_'";
-
 /// Creates the calling test's database. `locale` is only for an existing server.
-pub(super) async fn database(server: Admin, locale: Locale, steps: Vec<Step>) -> Result<Database> {
+pub(super) async fn database(
+    server: Admin,
+    locale: Locale,
+    owner: Option<String>,
+    steps: Vec<Step>,
+) -> Result<Database> {
+    let has_steps = !steps.is_empty();
     let plan = Plan::new(steps, server.socket_directory.is_some());
     let is_existing = server.psql.is_existing;
 
@@ -26,10 +27,15 @@ pub(super) async fn database(server: Admin, locale: Locale, steps: Vec<Step>) ->
         let empty = empty_template(server.clone(), locale.clone()).await;
         source = empty.with_kind(ErrorKind::Database)?.as_source();
     }
+    if let Some(role) = &owner {
+        let provided = owner::provide_on_shared_server(server.clone(), role.clone()).await;
+        provided.with_kind(ErrorKind::Database)?;
+    }
+    source.owner = owner.clone();
 
     let sharing = Sharing {
         socket_directory: server.socket_directory.clone().unwrap_or_default(),
-        key: hash(locale),
+        key: hash((locale, owner)),
         client: Client {
             program: server.psql.program.clone(),
             version: server.psql.version,
@@ -43,8 +49,15 @@ pub(super) async fn database(server: Admin, locale: Locale, steps: Vec<Step>) ->
     }
 
     source.lacks_versions &= plan.for_each_test.is_empty();
+    source.is_empty = !has_steps;
     let database = Database::create(&server, source).await?;
-    plan.finish(database.psql()).await?;
+    if !plan.for_each_test.is_empty() {
+        let before = ServerSnapshot::take(&server).await?;
+        let finished = plan.finish(database.logins()).await;
+        let noted = before.note_changes(&server).await;
+        finished.and(noted)?;
+        database.note_bypassed_policies().await;
+    }
     Ok(database)
 }
 
@@ -82,7 +95,7 @@ async fn empty_template(server: Admin, locale: Locale) -> Result<Template> {
             }
         }
     };
-    database.into_template().await
+    database.close_as_template().await
 }
 
 /// Runs the steps on a copy of `source`.
@@ -104,33 +117,19 @@ async fn template(
     if !server.psql.is_existing {
         alter("SET log_min_messages = panic").await?;
     }
-    let before = server.sql(OTHER_DATABASES.to_owned()).await?;
-    let Attempt::Done(applied) = steps::apply(steps, database.psql()).await? else {
+    let before = ServerSnapshot::take(&server).await?;
+    let attempt = steps::apply(steps, database.logins()).await;
+    // Steps that have failed may have changed a role, too.
+    let noted = before.note_changes(&server).await;
+    let Attempt::Done(applied) = attempt? else {
         return Ok(Attempt::Abandoned);
     };
-    let after = server.sql(OTHER_DATABASES.to_owned()).await?;
+    noted?;
     if !server.psql.is_existing {
         alter("RESET log_min_messages").await?;
     }
 
-    if let Some(other) = changed_database(&before, &after) {
-        print_note(format!(
-            "a migration has changed the settings or rights of the database `{other}`, which the \
-             tests do not use; compute the name with `current_database()`, or call `start()`"
-        ));
-    }
     let mut template = database.into_template().await?;
     template.lacks_versions = lacked_versions || applied.lacks_versions;
     Ok(Attempt::Done(template))
-}
-
-/// Compares two results of [`OTHER_DATABASES`].
-fn changed_database<'a>(before: &'a str, after: &'a str) -> Option<&'a str> {
-    let rows = |result: &'a str| result.lines().filter_map(|row| row.rsplit_once('|'));
-    for (name, old) in rows(before) {
-        if rows(after).any(|(other, new)| other == name && new != old) {
-            return Some(name);
-        }
-    }
-    None
 }

@@ -3,6 +3,7 @@
 mod function;
 mod identity;
 mod offer;
+mod ok_value;
 
 pub use function::MigrationTool;
 pub(super) use function::Tool;

@@ -7,19 +7,27 @@ use std::process::Command;
 use std::sync::Arc;
 
 use super::identity;
+use super::ok_value::{self, Verdict};
 use crate::servers::error::{ErrorKind, Result};
 use crate::servers::launch::is_in_test_network;
 use crate::servers::postgres::installation::postgres_variables;
 use crate::servers::postgres::psql::Psql;
 use crate::servers::postgres::{name, slow_step};
 use crate::servers::url::Url;
-use crate::{EnvValue, Failure, StartOptions};
+use crate::{EnvValue, StartOptions};
 
 /// A function or a command for [`Postgres::migrate_with`](crate::servers::Postgres::migrate_with):
 ///
 /// - a function or a closure, async or not, that takes the URL as `&str` or `String`, and returns
 ///   `()` or any `Result` whose error is `Debug`
 /// - a [`Command`], or a reference to one
+///
+/// A function has failed if it panics or returns an `Err`. It has also failed if its `Ok` holds an
+/// `ExitStatus`, an `Output` or an `ExitCode` that is no success, or a `Result` that is an `Err`, as
+/// from `spawn_blocking` or `timeout`. `peer` cannot examine a failure that lies deeper, as in a
+/// `Vec<ExitStatus>` or a third `Result`, and does not wait for a `Child` or a `JoinHandle`. The
+/// test that runs such a function gets a [warning](crate::Warning::Setup). Any other value counts as
+/// a success, even `false` or a number.
 ///
 /// The compiler infers `Form`. Other crates cannot implement this trait.
 #[diagnostic::on_unimplemented(
@@ -35,7 +43,7 @@ pub trait MigrationTool<Form> {
 }
 
 /// Takes the URL of a database, and whether it is on an existing server.
-type Run = dyn Fn(&Url, bool) -> Result<(), String> + Send + Sync;
+type Run = dyn Fn(&Url, bool) -> Verdict + Send + Sync;
 
 #[derive(Clone)]
 pub struct Tool {
@@ -52,8 +60,15 @@ impl Tool {
         let subject = format!("the migration tool `{}`", self.name);
         let run = AssertUnwindSafe(|| (self.run)(&database.url, database.is_existing));
         let why = match slow_step::watch(&subject, database, || catch_unwind(run)) {
-            Ok(Ok(())) => return Ok(()),
-            Ok(Err(why)) => why,
+            Ok(Verdict::Succeeded) => return Ok(()),
+            Ok(Verdict::Unknown { type_name }) => {
+                crate::warn(format!(
+                    "{subject} may have failed: `peer` cannot examine the `{type_name}` that it \
+                     has returned inside `Ok`; check that value in the function, and return `Ok(())`"
+                ));
+                return Ok(());
+            }
+            Ok(Verdict::Failed(why)) => why,
             Err(panic) => format!("it panicked: {}", panic_message(&*panic)),
         };
         let text = format!("{subject} failed: {why}");
@@ -67,14 +82,12 @@ impl Tool {
         Err(error)
     }
 
-    fn of_function<F: Send + Sync + 'static>(
-        function: F,
-        call: fn(&F, String) -> Result<(), String>,
-    ) -> Self {
+    fn of_function<Form: 'static, F: Function<Form>>(function: F) -> Self {
+        let run = move |url: &Url, _| function.call(url.complete(), ok_value::judge);
         Self {
             name: type_name::<F>().to_owned(),
             identity: identity::of_function::<F>(),
-            run: Arc::new(move |url, _| call(&function, url.complete())),
+            run: Arc::new(run),
         }
     }
 }
@@ -94,37 +107,46 @@ fn panic_message(panic: &dyn Any) -> &str {
 
 /// What a migration function returns.
 pub trait Outcome {
-    fn into_result(self) -> Result<(), String>;
+    type Value;
+
+    fn into_result(self) -> Result<Self::Value, String>;
 }
 
 impl Outcome for () {
+    type Value = ();
+
     fn into_result(self) -> Result<(), String> {
         Ok(())
     }
 }
 
 impl<T, E: Debug + 'static> Outcome for Result<T, E> {
-    fn into_result(self) -> Result<(), String> {
-        let Err(error) = self else {
-            return Ok(());
-        };
-        match (&error as &dyn Any).downcast_ref::<Failure>() {
-            // `Debug` would report it as the failure of a plain test.
-            Some(failure) => Err(format!("{failure}\n  at {}", failure.location())),
-            None => Err(format!("{error:?}")),
-        }
+    type Value = T;
+
+    fn into_result(self) -> Result<T, String> {
+        self.map_err(|error| ok_value::describe_error(&error))
     }
 }
 
+/// Examines the value that a function has returned inside `Ok`.
+type Judge<T> = fn(T) -> Verdict;
+
+fn verdict_of<R: Outcome>(outcome: R, judge: Judge<R::Value>) -> Verdict {
+    outcome.into_result().map_or_else(Verdict::Failed, judge)
+}
+
 /// Runs `future` on a new runtime, whose end closes the connections of its tasks.
-fn on_own_runtime(future: impl Future<Output: Outcome>) -> Result<(), String> {
+fn on_own_runtime<R: Outcome>(future: impl Future<Output = R>, judge: Judge<R::Value>) -> Verdict {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
-        .build()
-        .map_err(|error| format!("cannot start a runtime: {error}"))?;
+        .build();
     let future = Box::pin(future);
-    runtime.block_on(async { future.await.into_result() })
+    match runtime {
+        // The drop of the value may need the runtime, too.
+        Ok(runtime) => runtime.block_on(async { verdict_of(future.await, judge) }),
+        Err(error) => Verdict::Failed(format!("cannot start a runtime: {error}")),
+    }
 }
 
 /// The forms of a function. Each needs its own type, or the implementations would overlap.
@@ -134,12 +156,66 @@ pub enum Blocking {}
 #[derive(Debug)]
 pub enum Async {}
 
+/// A migration function of one form.
+///
+/// Only a `'static` value can be examined, and [`MigrationTool`] does not require that of the
+/// value. The compiler infers it for an associated type of a `'static` function.
+trait Function<Form>: Send + Sync + 'static {
+    type Value;
+
+    fn call(&self, url: String, judge: Judge<Self::Value>) -> Verdict;
+}
+
+impl<F, R: Outcome> Function<(Blocking, &'static str)> for F
+where
+    F: Fn(&str) -> R + Send + Sync + 'static,
+{
+    type Value = R::Value;
+
+    fn call(&self, url: String, judge: Judge<R::Value>) -> Verdict {
+        verdict_of(self(&url), judge)
+    }
+}
+
+impl<F, R: Outcome> Function<(Blocking, String)> for F
+where
+    F: Fn(String) -> R + Send + Sync + 'static,
+{
+    type Value = R::Value;
+
+    fn call(&self, url: String, judge: Judge<R::Value>) -> Verdict {
+        verdict_of(self(url), judge)
+    }
+}
+
+impl<F, R: Outcome> Function<(Async, &'static str)> for F
+where
+    F: AsyncFn(&str) -> R + Send + Sync + 'static,
+{
+    type Value = R::Value;
+
+    fn call(&self, url: String, judge: Judge<R::Value>) -> Verdict {
+        on_own_runtime(async { self(&url).await }, judge)
+    }
+}
+
+impl<F, R: Outcome> Function<(Async, String)> for F
+where
+    F: AsyncFn(String) -> R + Send + Sync + 'static,
+{
+    type Value = R::Value;
+
+    fn call(&self, url: String, judge: Judge<R::Value>) -> Verdict {
+        on_own_runtime(async { self(url).await }, judge)
+    }
+}
+
 impl<F, R: Outcome> MigrationTool<(Blocking, &str, R)> for F
 where
     F: Fn(&str) -> R + Send + Sync + 'static,
 {
     fn into_tool(self) -> Tool {
-        Tool::of_function(self, |migrate, url| migrate(&url).into_result())
+        Tool::of_function::<(Blocking, &str), F>(self)
     }
 }
 
@@ -148,7 +224,7 @@ where
     F: Fn(String) -> R + Send + Sync + 'static,
 {
     fn into_tool(self) -> Tool {
-        Tool::of_function(self, |migrate, url| migrate(url).into_result())
+        Tool::of_function::<(Blocking, String), F>(self)
     }
 }
 
@@ -157,9 +233,7 @@ where
     F: AsyncFn(&str) -> R + Send + Sync + 'static,
 {
     fn into_tool(self) -> Tool {
-        Tool::of_function(self, |migrate, url| {
-            on_own_runtime(async { migrate(&url).await })
-        })
+        Tool::of_function::<(Async, &str), F>(self)
     }
 }
 
@@ -168,9 +242,7 @@ where
     F: AsyncFn(String) -> R + Send + Sync + 'static,
 {
     fn into_tool(self) -> Tool {
-        Tool::of_function(self, |migrate, url| {
-            on_own_runtime(async { migrate(url).await })
-        })
+        Tool::of_function::<(Async, String), F>(self)
     }
 }
 
@@ -193,7 +265,10 @@ impl MigrationTool<Command> for &Command {
                 }
             }
             let output = crate::block_on(crate::run(connected(options, &url)));
-            output.map(drop).map_err(|error| error.to_string())
+            match output {
+                Ok(_) => Verdict::Succeeded,
+                Err(error) => Verdict::Failed(error.to_string()),
+            }
         };
 
         // This form of `Debug` has the arguments, the variables and the directory.

@@ -1,0 +1,145 @@
+//! The ordinary role that owns the databases of tests with the option `owner`.
+//!
+//! The role has the password of the server's superuser, so its URL differs only in the name.
+
+use std::time::Duration;
+
+use super::admin::Admin;
+use super::psql::Psql;
+use super::statements::{quote_identifier, quote_literal};
+use super::{existing, name, reclaim};
+use crate::servers::error::{Error, ErrorKind, Result};
+
+/// The comment of a role that `peer` has created, followed by the role's name.
+const MARK: &str = "created by peer, and dropped after its last test: ";
+
+/// The time limit of a drop, which no limit of a test covers.
+const DROP_LIMIT: Duration = Duration::from_secs(60);
+
+pub(super) fn check_name(role: &str) -> Result {
+    let problem = if role.is_empty() || role.len() > name::LONGEST {
+        format!("must have 1 to {} bytes", name::LONGEST)
+    } else if role.contains(char::is_control) {
+        "has a control character".to_owned()
+    } else if role.starts_with("pg_") || ["public", "none"].contains(&role) {
+        "is reserved by PostgreSQL".to_owned()
+    } else {
+        return Ok(());
+    };
+    Err(ErrorKind::InvalidInput.error(format!("the name in `owner({role:?})` {problem}")))
+}
+
+/// Makes sure that the role exists on a server that tests share, and that it is an ordinary one.
+#[crate::shared(timetrap = "10m", crate = "crate")]
+pub(super) async fn provide_on_shared_server(server: Admin, role: String) -> Result {
+    if let Some(run) = server.run {
+        let server = server.clone();
+        let script = drop_script(&role, run.id);
+        crate::at_end(move |_| {
+            // The server refuses as long as the role owns the database of a failed test.
+            let _ = server.blocking_sql(&script, DROP_LIMIT);
+        });
+    }
+
+    let created = server.sql(create_script(&server.psql, &role)).await;
+    created.map_err(|error| explain(error, &server.psql, &role))?;
+    check_rights(&server.psql, &role).await
+}
+
+/// Creates the role on the server of one test, and gives it the database of `superuser`.
+pub(super) async fn provide_on_own_server(superuser: &Psql, role: &str) -> Result {
+    let script = format!(
+        "{} ALTER DATABASE {} OWNER TO {};",
+        create_script(superuser, role),
+        superuser.url.database,
+        quote_identifier(role)
+    );
+    let created = superuser.sql(&script).await;
+    created.map_err(|error| explain(error, superuser, role))?;
+    check_rights(superuser, role).await
+}
+
+/// Leaves an existing role as it is.
+fn create_script(superuser: &Psql, role: &str) -> String {
+    let identifier = quote_identifier(role);
+    let literal = quote_literal(role);
+    let password = quote_literal(&superuser.url.password);
+    let mark = quote_literal(&format!("{MARK}{role}"));
+
+    // A user with only `CREATEROLE` must be a member of a role to give it a database.
+    let block = format!(
+        "BEGIN
+            IF NOT EXISTS (SELECT FROM pg_roles WHERE rolname = {literal}) THEN
+                CREATE ROLE {identifier} LOGIN PASSWORD {password};
+                COMMENT ON ROLE {identifier} IS {mark};
+                IF current_setting('is_superuser') = 'off' THEN
+                    GRANT {identifier} TO CURRENT_USER;
+                END IF;
+            END IF;
+        EXCEPTION
+            WHEN duplicate_object OR unique_violation THEN NULL;
+            WHEN OTHERS THEN RAISE '%', SQLERRM;
+        END"
+    );
+    format!("DO {};", quote_literal(&block))
+}
+
+/// Drops the role from an existing server, unless another run is using that server.
+///
+/// Proof of ownership: the role has the comment that only its creation by `peer` writes, with its
+/// own name. PostgreSQL itself keeps a role that owns anything, or has been granted any right.
+fn drop_script(role: &str, own_run: u32) -> String {
+    format!(
+        r"SELECT format('DROP ROLE %I', rolname) FROM pg_roles
+        WHERE rolname = {} AND shobj_description(oid, 'pg_authid') = {}
+            AND NOT EXISTS ({} AND objid <> {own_run}) \gexec",
+        quote_literal(role),
+        quote_literal(&format!("{MARK}{role}")),
+        reclaim::live_runs_query()
+    )
+}
+
+/// Logs in as the role, and refuses it if row level security would not apply to it.
+async fn check_rights(superuser: &Psql, role: &str) -> Result {
+    let query = "SELECT rolsuper OR rolbypassrls FROM pg_catalog.pg_roles WHERE rolname = user";
+    let answer = superuser.with_user(role).sql(query).await;
+    if answer.map_err(|error| explain(error, superuser, role))? == "f" {
+        return Ok(());
+    }
+    let text = format!(
+        "`owner({role:?})` needs an ordinary role, but `{role}` is a superuser or has `BYPASSRLS`"
+    );
+    Err(ErrorKind::InvalidInput
+        .error(text)
+        .help("give `owner` another name"))
+}
+
+fn explain(error: Error, superuser: &Psql, role: &str) -> Error {
+    let error = error.below(format!("cannot create the role `{role}`, or log in as it"));
+    if !superuser.is_existing {
+        return error;
+    }
+    error.help(&format!(
+        "`peer` changes no existing role, and logs in with the password of `{variable}`; make \
+         `{role}` the user of that URL, or give `owner` a new name and the URL's user `CREATEROLE`",
+        variable = existing::VARIABLE
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_name_that_the_server_would_keep_is_accepted() {
+        for role in ["app", "App User", "o'neil\"s", "größe"] {
+            check_name(role).unwrap();
+        }
+        for role in ["", "a\nb", "pg_monitor", "public", &"a".repeat(64)] {
+            assert_eq!(
+                check_name(role).unwrap_err().kind(),
+                ErrorKind::InvalidInput
+            );
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Notices the tables whose row level security does not apply to the role of a test. Such a test
+//! passes although production would refuse its statements, or hide its rows.
+
+use std::time::Duration;
+
+use super::psql::{self, Psql};
+
+/// Selects whether the role bypasses all policies, and then the first tables whose policies it
+/// bypasses. The tables of extensions are not the user's.
+const BYPASSED_TABLES: &str = "
+    SELECT rolsuper OR rolbypassrls FROM pg_catalog.pg_roles WHERE rolname = user;
+    SELECT oid::regclass FROM pg_catalog.pg_class
+    WHERE (relrowsecurity OR oid IN (SELECT polrelid FROM pg_catalog.pg_policy))
+        AND NOT row_security_active(oid)
+        AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend
+            WHERE classid = pg_class.tableoid AND objid = pg_class.oid AND deptype = 'e')
+    ORDER BY relname";
+
+const MAX_NAMED_TABLES: usize = 3;
+
+/// The time limit of that query, which may run after its test has ended.
+const QUERY_LIMIT: Duration = Duration::from_secs(10);
+
+/// Returns a note if `database` has policies that do not apply to its user.
+pub(super) async fn note_if_bypassed(database: &Psql) -> Option<String> {
+    // If the user cannot connect, the test itself reports that.
+    let rows = psql::run(database.command(), BYPASSED_TABLES.into(), QUERY_LIMIT).await;
+    note(&database.url.user, &rows.ok()?)
+}
+
+fn note(role: &str, rows: &str) -> Option<String> {
+    let (bypasses_all, tables) = rows.split_once('\n')?;
+    let tables: Vec<&str> = tables.lines().collect();
+
+    let named = &tables[..tables.len().min(MAX_NAMED_TABLES)];
+    let mut list = format!("`{}`", named.join("`, `"));
+    if tables.len() > named.len() {
+        list += &format!(" and {} more", tables.len() - named.len());
+    }
+
+    let reason = if bypasses_all == "t" {
+        "is a superuser or has `BYPASSRLS`; to test with an ordinary role, write \
+         `postgres().owner(\"app\")`"
+    } else {
+        "owns the tables, or because the security is not enabled; an owner needs both `ENABLE` and \
+         `FORCE ROW LEVEL SECURITY`; if another role migrates in production, write \
+         `.as_superuser()` after the migrations"
+    };
+    Some(format!(
+        "the row level security of {list} does not apply to the tests, because their role \
+         `{role}` {reason}"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_note_names_the_first_tables_and_the_remedy() {
+        assert_eq!(note("postgres", "t"), None);
+
+        let of_superuser = note("postgres", "t\na\nb\nc\nd\ne").unwrap();
+        assert!(of_superuser.contains("`a`, `b`, `c` and 2 more"));
+        assert!(of_superuser.contains(".owner("));
+
+        let of_owner = note("app", "f\na").unwrap();
+        assert!(of_owner.contains("FORCE") && !of_owner.contains(".owner("));
+    }
+}
