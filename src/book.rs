@@ -19,11 +19,6 @@ pages! {
     hosts: "hosts.md"
 }
 
-#[cfg(all(feature = "faults", feature = "servers"))]
-pages! {
-    database: "database.md"
-}
-
 #[cfg(feature = "erlang")]
 pages! {
     erlang: "erlang.md"

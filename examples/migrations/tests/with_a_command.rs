@@ -5,6 +5,6 @@ async fn the_tool_records_its_versions() -> peer::Result {
     let mut sqlx = std::process::Command::new("sqlx");
     sqlx.args(["migrate", "run"]);
     let db = postgres().migrate_with(sqlx).database().await?;
-    assert_eq!(db.sql("SELECT version FROM _sqlx_migrations").await?, "1");
+    assert_eq!(db.sql("SELECT count(*) FROM _sqlx_migrations").await?, "2");
     Ok(())
 }

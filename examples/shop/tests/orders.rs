@@ -1,9 +1,11 @@
 // tests/orders.rs
+mod common;
+
 use peer::prelude::*;
 
 #[tokio::test] // or #[peer_test]
 async fn the_shop_stores_an_order() -> peer::Result {
-    let postgres = peer::servers::postgres().migrations("migrations");
+    let postgres = peer::servers::postgres().migrate_with(common::migrate);
     let db = postgres.database().await?; // a fresh database
 
     let port = free_port()?;
