@@ -106,9 +106,14 @@ fn merge(mut digest: Vec<Line>, mut additions: Vec<&Line>) -> Vec<Line> {
             .any(|line| line.at == addition.at && line.node == addition.node)
     });
 
-    for addition in additions {
+    let starts = value_starts(&additions);
+    for (addition, value_start) in additions.into_iter().zip(starts) {
+        let max_bytes = match value_start {
+            Some(_) => shortened::MAX_VALUE_LINE_BYTES,
+            None => shortened::MAX_LINE_BYTES,
+        };
         digest.push(Line {
-            text: make_readable(&sanitize::text(&addition.text)),
+            text: make_readable(&sanitize::text(&addition.text), max_bytes),
             ..addition.clone()
         });
     }
@@ -164,10 +169,10 @@ fn is_error(line: &Line) -> bool {
 
 /// Reduces a structured log line to its level and its message, or else removes the timestamp. Then
 /// shortens the result.
-fn make_readable(text: &str) -> String {
+fn make_readable(text: &str, max_bytes: usize) -> String {
     match parse_structured(text) {
-        Some((level, message)) => shortened::shorten_line(&format!("{level} {message}")),
-        None => shortened::shorten_line(without_time(text)),
+        Some((level, message)) => shortened::shorten_line(&format!("{level} {message}"), max_bytes),
+        None => shortened::shorten_line(without_time(text), max_bytes),
     }
 }
 
@@ -294,9 +299,14 @@ impl Entry {
 
     /// Returns the lines as the digest shows them.
     fn into_readable_lines(mut self) -> Vec<Line> {
-        self.lines[0].text = make_readable(&self.lines[0].text);
+        let max_bytes = if self.is_value {
+            shortened::MAX_VALUE_LINE_BYTES
+        } else {
+            shortened::MAX_LINE_BYTES
+        };
+        self.lines[0].text = make_readable(&self.lines[0].text, max_bytes);
         for line in &mut self.lines[1..] {
-            line.text = shortened::shorten_line(&line.text);
+            line.text = shortened::shorten_line(&line.text, max_bytes);
         }
 
         let texts: Vec<&str> = self.lines.iter().map(|line| &*line.text).collect();
@@ -510,6 +520,17 @@ mod tests {
         let mut expected = unchanged(&printed("a", &values));
         expected.push("a | tick  [+19 similar]".to_owned());
         assert_eq!(shown(&lines, u64::MAX), expected);
+    }
+
+    #[test]
+    fn a_long_line_is_cut_only_outside_of_a_value() {
+        let list = format!("{:?}", Vec::from_iter(0..100));
+        let values = format!("[src/kv.rs:7:5] log = {list}\n  left: {list}\n right: []");
+        let lines = printed("a", &values);
+        assert_eq!(shown(&lines, u64::MAX), unchanged(&lines));
+
+        let other_line = shown(&printed("a", &format!("sent {list}")), u64::MAX);
+        assert!(other_line[0].ends_with(" .."), "{other_line:?}");
     }
 
     #[test]

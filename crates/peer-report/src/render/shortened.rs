@@ -9,7 +9,7 @@
 //! | source code | the line of the cause, or else that of the failure; of a wrapped call, up to 4 more lines on each side | none; the page of the bundle has it |
 //! | backtraces | four frames of the user's code | all frames |
 //! | nodes | one line each for up to nine nodes, or one for all if they only run; a node that has not started, as in the full report | also their names, process ids and options, and the command line of a node that is down |
-//! | a value, such as a struct or a diff | up to 200 lines; of a longer one, both ends and the first changes | all lines |
+//! | a value, such as a struct or a diff | up to 200 lines of 4,000 bytes; of a longer one, both ends and the first changes | all lines |
 //! | output | the `digest` | all lines, also those after the failure |
 //! | lasting faults | the last 5 | the last 30 |
 
@@ -26,7 +26,9 @@ const MAX_VALUE_LINES: usize = 200;
 /// How many lines before and after each change a long diff keeps.
 const DIFF_CONTEXT_LINES: usize = 2;
 /// The maximum length of a line of output or of source code.
-const MAX_LINE_BYTES: usize = 200;
+pub(super) const MAX_LINE_BYTES: usize = 200;
+/// The maximum length of a line of a value, such as a list that `assert_eq!` has compared.
+pub(super) const MAX_VALUE_LINE_BYTES: usize = 4_000;
 
 /// How much of an attempt a report shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,8 +142,8 @@ fn remainders(is_kept: &[bool]) -> Vec<Remainder> {
     remainders
 }
 
-pub(super) fn shorten_line(line: &str) -> String {
-    let beginning = truncate::prefix(line, MAX_LINE_BYTES);
+pub(super) fn shorten_line(line: &str, max_bytes: usize) -> String {
+    let beginning = truncate::prefix(line, max_bytes);
     if beginning.len() < line.len() {
         format!("{beginning} ..")
     } else {

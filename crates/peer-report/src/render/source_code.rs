@@ -59,7 +59,7 @@ fn format_code(excerpt: &SourceExcerpt, indent: usize) -> Option<String> {
         let mark = if is_marked { '>' } else { ' ' };
         let number = excerpt.first_line + index;
         let nesting = " ".repeat(indentation(lines[index]) - common_indentation);
-        let code = shortened::shorten_line(lines[index].trim());
+        let code = shortened::shorten_line(lines[index].trim(), shortened::MAX_LINE_BYTES);
         numbered_lines.push(format!(
             "{:indent$}{mark} {number:digits$} | {nesting}{code}",
             ""
