@@ -15,4 +15,4 @@ pub(crate) mod lost_errors;
 pub mod node_queries;
 pub(crate) mod object;
 pub(crate) mod send;
-mod spawned_tasks;
+pub mod spawned_tasks;

@@ -1,9 +1,11 @@
-//! A plain test gets one report with the same first cause, whichever way it fails. One that is slow
+//! A plain test gets one report with the same evidence, whichever way it fails. One that is slow
 //! says where it waits.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use peer::block_on;
 use peer::prelude::*;
@@ -43,6 +45,15 @@ fn exit_after_panics() {
     }));
 }
 
+/// Sets a hook that runs the usual one, and then aborts.
+fn abort_after_panics() {
+    let usual_hook = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |info| {
+        usual_hook(info);
+        std::process::abort();
+    }));
+}
+
 #[remote]
 fn serve_on_a_thread() -> u16 {
     let (listener, port) = listen();
@@ -64,6 +75,9 @@ fn daemon() {
 
 /// Starts the server that the variable `SERVER` names, and returns its port.
 async fn start_server() -> u16 {
+    if variable("SERVER") == "thread with an early aborting hook" {
+        abort_after_panics();
+    }
     // A test with nothing but threads would get no report.
     priv_dir().unwrap();
     match &*variable("SERVER") {
@@ -93,6 +107,10 @@ async fn start_server() -> u16 {
         }
         "exiting thread" => {
             exit_after_panics();
+            serve_on_a_thread()
+        }
+        "thread with a late aborting hook" => {
+            abort_after_panics();
             serve_on_a_thread()
         }
         _ => serve_on_a_thread(),
@@ -150,8 +168,8 @@ fn tests(names: &[&str], folder: &Folder) -> Command {
     tests
 }
 
-/// Asserts that the run has printed and saved `N` reports, which begin with the server's panic and
-/// with `subject`.
+/// Asserts that the run has printed and saved `N` reports, which have the server's panic on a line
+/// with `subject`. The report begins with that line if the server is a peer.
 #[track_caller]
 fn assert_reports<const N: usize>(ran: &Ran, folder: &Folder, subject: &str) {
     let text = ran.text();
@@ -160,9 +178,12 @@ fn assert_reports<const N: usize>(ran: &Ran, folder: &Folder, subject: &str) {
 
     for (_, summary) in bundles::<N>(folder) {
         let cause = summary["cause"].as_str().unwrap();
-        let first_line = cause.lines().next().unwrap();
-        says(first_line, &[subject, &format!("panicked at {}", file!())]);
-        says(cause, &[BUG]);
+        let is_peer = subject.starts_with('`');
+        let mut lines = cause.lines();
+        let line = lines.find(|line| is_peer || line.contains(subject));
+        let panicked = format!("panicked at {}", file!());
+        says(line.unwrap_or_default(), &[subject, &panicked]);
+        assert_eq!(cause.matches(BUG).count(), 1, "{cause}");
         remove_kept(&summary);
     }
 }
@@ -218,6 +239,159 @@ fn the_panic_of_a_thread_is_reported_if_its_hook_exits() {
 }
 
 #[test]
+fn the_panic_of_a_thread_has_a_bundle_if_its_hook_aborts() {
+    for server in [
+        "thread with an early aborting hook",
+        "thread with a late aborting hook",
+    ] {
+        let folder = Folder::new();
+        let ran = run(tests(&["forms::panics"], &folder).env("SERVER", server));
+        assert_eq!(ran.code, None, "{}", ran.text());
+
+        let [(_, summary)] = bundles(&folder);
+        says(&summary["cause"], &["thread `queue`", BUG]);
+        remove_kept(&summary);
+    }
+}
+
+#[test]
+fn the_panic_of_a_task_has_one_report_in_a_stripped_executable() {
+    let folder = Folder::new();
+    let stripped = folder.path("stripped");
+    let mut strip = Command::new("strip");
+    strip.arg(std::env::current_exe().unwrap());
+    // The linker and `strip` are in one package.
+    assert!(strip.arg("-o").arg(&stripped).status().unwrap().success());
+
+    let mut test = dumping(command(stripped), &folder);
+    test.args(["--ignored", "--exact", &test_name(module_path!(), FORMS[0])]);
+    let ran = run(test.env("SERVER", "task")).failed();
+    assert_reports::<1>(&ran, &folder, "a task");
+}
+
+/// Lets a thread panic for each word of the variable `THREADS`, and then fails as `FAILURE` says.
+#[test]
+#[ignore = "run by another test"]
+fn fails_after_its_threads() {
+    priv_dir().unwrap();
+    let mut last_result = Ok(());
+    for word in variable("THREADS").split(' ').map(str::to_owned) {
+        last_result = std::thread::spawn(move || panic!("the {word} bug")).join();
+    }
+
+    if variable("FAILURE") == "join" {
+        last_result.unwrap();
+    }
+    panic!("the wrong sum");
+}
+
+/// Returns the headline and the cause of [`fails_after_its_threads`].
+fn headline_and_cause(threads: &str, failure: &str) -> (String, String) {
+    let folder = Folder::new();
+    let mut test = tests(&["fails_after_its_threads"], &folder);
+    run(test.env("THREADS", threads).env("FAILURE", failure)).failed();
+
+    let [(_, summary)] = bundles(&folder);
+    remove_kept(&summary);
+    let field = |name: &str| summary[name].as_str().unwrap().to_owned();
+    (field("headline"), field("cause"))
+}
+
+#[test]
+fn the_panic_of_a_thread_follows_the_failure_of_its_test() {
+    let (headline, cause) = headline_and_cause("first", "own");
+    assert!(headline.ends_with("the wrong sum"), "{headline}");
+    assert!(!headline.contains("the first bug"), "{headline}");
+    says(cause, &["the wrong sum", "the first bug"]);
+}
+
+#[test]
+fn a_joined_panic_is_the_headline_only_if_there_is_no_other() {
+    let (headline, _) = headline_and_cause("first", "join");
+    says(headline, &["the first bug"]);
+
+    let (headline, cause) = headline_and_cause("first second", "join");
+    assert!(!headline.contains(" bug"), "{headline}");
+    says(cause, &["the first bug", "the second bug"]);
+}
+
+/// Ends as the variable `END` says, once the directory `DATA` is missing.
+#[test]
+#[ignore = "run by another test"]
+#[expect(clippy::disallowed_methods, reason = "a server that polls and exits")]
+fn directory_daemon() {
+    exit_after_panics();
+    let port: u16 = variable("PORT").parse().unwrap();
+    let _listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).unwrap();
+    writeln!(io::stdout(), "listening").unwrap();
+
+    let data = PathBuf::from(variable("DATA"));
+    while data.exists() {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    match &*variable("END") {
+        "exit" => std::process::exit(1),
+        "abort" => std::process::abort(),
+        _ => panic!("{BUG}"),
+    }
+}
+
+/// Starts [`directory_daemon`], and returns a connection that closes when it ends.
+fn start_directory_daemon(data: &Path) -> TcpStream {
+    let port = free_port().unwrap();
+    let mut daemon = Command::new(std::env::current_exe().unwrap());
+    let name = test_name(module_path!(), "directory_daemon");
+    daemon.args(["--ignored", "--exact", "--nocapture", &name]);
+    daemon.env("PORT", port.to_string()).env("DATA", data);
+    let options = StartOptions::from(&daemon).ready(Ready::Line("listening"));
+    block_on(peer::start_link(options)).unwrap();
+    TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap()
+}
+
+/// Removes the daemon's directory during the test or after it, as the variable `WHEN` says.
+#[test]
+#[ignore = "run by another test"]
+fn loses_a_directory() {
+    let data = priv_dir().unwrap().join("data");
+    std::fs::create_dir(&data).unwrap();
+    let mut connection = start_directory_daemon(&data);
+    let mut end_daemon = move || {
+        std::fs::remove_dir(&data).unwrap();
+        connection.read_exact(&mut [0]).unwrap_err();
+    };
+    if variable("WHEN") == "during" {
+        return end_daemon();
+    }
+
+    let test_thread = std::fs::canonicalize("/proc/thread-self").unwrap();
+    let (locked, has_locked) = std::sync::mpsc::channel();
+    std::thread::spawn(move || {
+        // The process cannot exit until libtest has printed the result.
+        let _stdout = io::stdout().lock();
+        locked.send(()).unwrap();
+        while test_thread.exists() {
+            std::thread::yield_now();
+        }
+        end_daemon();
+    });
+    has_locked.recv().unwrap();
+}
+
+#[test]
+fn a_peer_that_fails_between_the_end_of_its_test_and_the_exit_fails_no_run() {
+    for end in ["exit", "abort", "panic"] {
+        let folder = Folder::new();
+        let mut test = tests(&["loses_a_directory"], &folder);
+        test.env("END", end);
+        run(test.env("WHEN", "after")).passed();
+
+        run(test.env("WHEN", "during")).failed();
+        let [(_, summary)] = bundles(&folder);
+        remove_kept(&summary);
+    }
+}
+
+#[test]
 #[ignore = "run by another test"]
 fn outlasts_a_panic() {
     ask(block_on(start_server())).unwrap_err();
@@ -227,7 +401,7 @@ fn outlasts_a_panic() {
 fn the_panic_of_a_thread_leaves_nothing_in_a_passing_run() {
     let folder = Folder::new();
     run(tests(&["outlasts_a_panic"], &folder).env("SERVER", "thread")).passed();
-    assert!(!folder.path("dumps").exists());
+    assert_eq!(std::fs::read_dir(folder.path("dumps")).unwrap().count(), 0);
 }
 
 #[test]

@@ -37,6 +37,7 @@ pub(super) mod ended_tests;
 mod evidence;
 mod hang_watchdog;
 mod libtest_thread;
+mod provisional_bundles;
 mod running_test;
 mod thread_lineage;
 
@@ -48,7 +49,7 @@ use std::time::SystemTime;
 use peer_base::diag::location::Location;
 use peer_node::diag::failure::{self, Failure};
 use peer_node::diag::panic::{self, PanicOutput, PanicRecord};
-use peer_report::problem::{BackgroundPanic, PanicProblem, PanicSource};
+use peer_report::problem::{PanicProblem, PanicSource};
 use peer_runtime::process::client;
 use peer_runtime::scope::{self, Scope, TestThreadHooks};
 use peer_runtime::state::thread_loan::ThreadLoan;
@@ -341,17 +342,13 @@ fn flush_output() {
 /// libtest captures that output.
 fn on_panic(record: &PanicRecord) -> bool {
     let reported = with_current_test(|test, thread| {
-        let background = panic_source(thread).map(|source| BackgroundPanic {
-            source,
-            followed_by: None,
-        });
         test.handle_panic(PanicProblem {
             message: record.message.clone(),
             at: Some(SystemTime::now()),
             location: Location::parse(&record.location),
             number: None,
             backtrace: None,
-            background: background.map(Box::new),
+            background: panic_source(thread).map(Box::new),
         });
     });
     let is_plain_test = reported.is_some();

@@ -50,6 +50,11 @@ impl TokioTaskId {
     }
 }
 
+/// Whether the calling code runs in a spawned task. Always false with a tokio before 1.41.
+pub fn is_in_task() -> bool {
+    TokioTaskId::current().is_some()
+}
+
 /// Tracks whether the test receives the failure of a call. Does nothing outside a spawned task.
 ///
 /// `record` describes the failure, and `created_in` is the task that has created the call.

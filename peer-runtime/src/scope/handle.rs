@@ -2,6 +2,7 @@
 //! when it ends.
 
 use std::fmt;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use peer_base::util::name;
@@ -54,6 +55,8 @@ pub(crate) struct ScopeState {
     pub(super) transcript: Arc<Transcript>,
     /// Why the scope ended; set when it ends.
     pub(super) end_reason: OnceLock<String>,
+    /// Whether [`Scope::begin_final_stop`] has run.
+    has_begun_final_stop: AtomicBool,
     /// Notifies the test when a linked peer goes down. `None` in the root scope, which belongs to
     /// no test.
     pub(super) crash_listener: Option<CrashListener>,
@@ -151,6 +154,7 @@ impl Scope {
             barriers,
             transcript: Arc::new(transcript),
             end_reason: OnceLock::new(),
+            has_begun_final_stop: AtomicBool::new(false),
             crash_listener: listener,
             incidents: Arc::new(Incidents::new(policy)),
             error_consumers: Arc::default(),

@@ -18,7 +18,7 @@ use peer_report::problem::Problem;
 use peer_runtime::resources::is_link_to_moved_dir;
 use peer_runtime::scope::{CleanupVerdict, OutputCollection, Scope};
 
-use super::{background_panics, evidence};
+use super::{background_panics, evidence, provisional_bundles};
 use crate::context::rerun::{self, IgnoreStatus};
 use crate::context::runner;
 use crate::event::RunNote;
@@ -116,7 +116,7 @@ pub(crate) fn end_returned_tests(has_failed: bool) {
 /// Reports a test that is still running at the exit, if one of its threads has panicked. The panic
 /// hook of a server in this process may have called `exit`.
 pub(crate) fn report_unfinished(scope: &Scope) {
-    let Some(panic) = background_panics::take(scope) else {
+    let Some(panic) = background_panics::first(scope) else {
         return;
     };
 
@@ -315,6 +315,7 @@ pub(crate) fn report_and_clean_up_all(run: RunResult) {
     if run.has_failed_test {
         save_unreported_output(&dumps);
     }
+    provisional_bundles::remove_all();
     // In a failed run, any of the tests may be the one that has failed. The portable back end does
     // not learn the exit status.
     if run.has_passed && peer_base::os::IS_LINUX_BACKEND {

@@ -6,6 +6,7 @@ use peer_report::cause::first_cause::{Finding, FirstCause};
 use peer_report::problem::Problem;
 use peer_runtime::scope::{self, Scope};
 
+use super::background_panics;
 use crate::outcome::{AttemptOutcome, PeerSnapshots};
 use crate::run::nemesis;
 use crate::run::shared::used_fixtures;
@@ -34,6 +35,18 @@ pub(super) fn capture(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome
     let peers = PeerSnapshots::capture_for_result(scope, problem.as_ref());
     let mut outcome = AttemptOutcome::new(problem, took, peers);
     outcome.failed_at = failed_at;
+    outcome.attempt.directory = scope.directory();
+    outcome
+}
+
+/// Like [`capture`], for a test that may go on and pass. It neither waits for the peers nor reads
+/// their stacks, and uses up nothing that a later report needs.
+pub(super) fn glance(scope: &Scope, problem: Problem) -> AttemptOutcome {
+    let took = scope.started_at().elapsed();
+    let failed_at = problem.at();
+
+    let mut outcome = AttemptOutcome::new(Some(problem), took, PeerSnapshots::capture(scope));
+    outcome.failed_at = Some(failed_at);
     outcome.attempt.directory = scope.directory();
     outcome
 }
@@ -68,6 +81,7 @@ pub(super) fn preview(scope: &Scope, outcome: &AttemptOutcome) -> AttemptOutcome
     let mut copy =
         AttemptOutcome::new(attempt.problem.clone(), attempt.took, outcome.peers.clone());
     copy.failed_at = outcome.failed_at;
+    copy.attempt.directory.clone_from(&attempt.directory);
     find_cause(scope, &mut copy);
     copy
 }
@@ -76,6 +90,8 @@ fn find_cause(scope: &Scope, outcome: &mut AttemptOutcome) {
     // The search for the cause reads backtraces in the output of the test's own peers.
     outcome.attempt.output = scope.output_so_far();
     outcome.attempt.drop_repeated_output();
+    outcome.attempt.background_panics =
+        background_panics::besides(scope, outcome.attempt.problem.as_ref());
     if let Some(failed_at) = outcome.failed_at {
         // The first call sets the evidence, and the second adds that of the shared servers.
         outcome.diagnose(scope, failed_at);

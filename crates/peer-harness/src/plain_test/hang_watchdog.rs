@@ -15,7 +15,7 @@ use peer_report::problem::Problem;
 use peer_runtime::scope::Scope;
 use peer_runtime::verdicts::warning::Warning;
 
-use super::{background_panics, evidence};
+use super::{evidence, provisional_bundles};
 use crate::context::runner;
 use crate::outcome::AttemptOutcome;
 use crate::report::{self, PlainTestReport};
@@ -103,9 +103,6 @@ fn inspect(scope: &Scope, age: Duration) -> ControlFlow<()> {
         evidence.panics.clear();
     }
     report::print_slow_test(scope.name(), preview);
-    if let Some(panic) = background_panics::describe(scope) {
-        report::print_wait(&format!("{}: {panic}", scope.name()));
-    }
     ControlFlow::Continue(())
 }
 
@@ -141,6 +138,7 @@ fn report_interrupted() {
             report.confirm();
         }
     }
+    provisional_bundles::remove_all();
 }
 
 /// Inspects the peers of a running test, whose own thread is at `trace`.
@@ -151,8 +149,5 @@ fn capture(scope: &Scope, problem: Problem, trace: Option<UserTrace>) -> Attempt
 }
 
 fn diagnose(scope: &Scope, outcome: AttemptOutcome) -> PlainTestReport {
-    let mut outcome = evidence::diagnose(scope, outcome);
-    let panic = background_panics::describe(scope);
-    outcome.attempt.comments.extend(panic);
-    PlainTestReport::new(scope.name(), outcome)
+    PlainTestReport::new(scope.name(), evidence::diagnose(scope, outcome))
 }

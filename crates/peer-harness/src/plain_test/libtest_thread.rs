@@ -2,6 +2,7 @@
 //! after the test.
 
 use peer_base::diag::libraries::{libtest, tokio};
+use peer_runtime::calls::spawned_tasks;
 use peer_runtime::os::functions::{callers, has_symbols, name_contains};
 
 use crate::context::runner;
@@ -40,10 +41,10 @@ pub(super) fn is_printing_result() -> bool {
     may_be_called_by(libtest::PRINT_RESULT_SYMBOLS)
 }
 
-/// Whether the calling thread is polling a spawned task, whose panic tokio catches. Without
-/// symbols, the answer is no.
+/// Whether the calling thread is polling a spawned task, whose panic tokio catches. With a
+/// tokio before 1.41, only symbols show that.
 pub(super) fn is_polling_task() -> bool {
-    name_contains(&callers(), tokio::TASK_CALLER_SYMBOLS)
+    spawned_tasks::is_in_task() || name_contains(&callers(), tokio::TASK_CALLER_SYMBOLS)
 }
 
 /// Whether one of `functions` is on the calling thread's stack. Without symbols, any may be.

@@ -15,7 +15,7 @@ use peer_runtime::verdicts::verdict::VerdictContext;
 
 use super::ended_tests::{self, EndedTest};
 use super::hang_watchdog::HangWatchdog;
-use super::{background_panics, evidence};
+use super::{background_panics, evidence, provisional_bundles};
 use crate::context::runner;
 use crate::context::selection::TestFilter;
 use crate::event::RunNote;
@@ -33,6 +33,10 @@ const MAX_IMMEDIATE_REPORTS: usize = 3;
 /// Stands for the error of a test in its report.
 const HIDDEN_ERROR: &str = "see libtest's output for the reason\n\na report has the error and its \
                             line if the test returns `peer::Result`, or is a `#[peer_test]`";
+
+/// The comment on a report about a thread's panic, if nothing shows whether the test has failed.
+const UNKNOWN_RESULT: &str = "libtest's output has the test's own result; if the test returned an \
+                              error first, this panic may only follow from that";
 
 /// The kinds of threads that belong to a plain test.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -155,12 +159,13 @@ impl PlainTest {
                 .try_lock()
                 .is_some_and(|state| state.watchers.is_none());
             if !has_ended {
-                background_panics::record(&self.scope, panic);
+                background_panics::record(&self.scope, panic.clone());
+                provisional_bundles::write_once(&self.scope, panic);
             }
             return;
         }
 
-        let problem = background_panics::first_failure(&self.scope, Problem::Panicked(panic));
+        let problem = background_panics::original_failure(&self.scope, Problem::Panicked(panic));
         let mut state = self.state.lock();
         let has_ended = state.watchers.is_none();
         if state.reports.len() >= MAX_IMMEDIATE_REPORTS || has_ended {
@@ -242,7 +247,6 @@ impl PlainTest {
         state.unreported_failure = None;
         // Mute the peers, so that the report stays the last output of the test.
         self.scope.set_muted(true);
-        let problem = background_panics::first_failure(&self.scope, problem);
         let report = self.build_report(problem)?;
         let text = format!("\n{}", report.text_with_separator());
         state.reports.push(report);
@@ -309,22 +313,23 @@ struct ReturnedTest {
 impl ReturnedTest {
     /// Ends the test now, unless only the exit of the process can show its result.
     fn end_when_result_is_known(self, unreported_failure: Option<Problem>) {
-        if let Some(own_failure) = unreported_failure {
-            let problem = background_panics::first_failure(&self.scope, own_failure);
-            self.end(Some(problem));
-        } else if !self.reports.is_empty() {
-            self.end(None);
+        if unreported_failure.is_some() || !self.reports.is_empty() {
+            self.end(unreported_failure);
         } else if TestFilter::of_this_process().is_one_test() {
+            // The test has dropped its variables, such as the directory of a server. The wait for
+            // the exit must not make the consequences of that count as crashes during the test.
+            keep_held_peers_alive(&self.scope);
+            io_thread::handle().block_on(self.scope.begin_final_stop());
+
             ended_tests::end_at_exit(move |has_failed| {
                 let problem = has_failed.then(|| self.hidden_failure());
                 self.end(problem);
             });
         } else {
             // The test may have failed because of this panic, in a way that libtest hides.
-            let panic = background_panics::take(&self.scope);
+            let panic = background_panics::first(&self.scope);
             if panic.is_some() {
-                self.scope
-                    .add_comment(background_panics::UNKNOWN_ORDER.to_owned());
+                self.scope.add_comment(UNKNOWN_RESULT.to_owned());
             }
             self.end(panic.map(Problem::Panicked));
         }
@@ -337,13 +342,12 @@ impl ReturnedTest {
         scope::wait_for_exiting_peers(&self.scope);
         used_fixtures::drain_output(&self.scope);
 
-        background_panics::instead_of_hidden_error(&self.scope, Problem::error(HIDDEN_ERROR))
+        Problem::error(HIDDEN_ERROR)
     }
 
     fn end(self, problem: Option<Problem>) {
-        // A panic that no report has used came after the test's failure, or the test has passed.
-        background_panics::take(&self.scope);
         let ended = end_scope_and_collect(self.scope, &self.listener_state, self.reports, problem);
+        background_panics::forget(&ended.scope);
         ended_tests::add(ended);
     }
 }
@@ -434,8 +438,8 @@ fn capture_final_outcome(scope: &Scope, problem: Option<Problem>) -> AttemptOutc
     outcome
 }
 
-/// Stops the linked peers to which no handle is left, and returns the incidents of the test.
-fn end_scope(scope: &Scope) -> Vec<JudgedIncident> {
+/// Lets the linked peers to which a handle is left outlive the test, and says so.
+fn keep_held_peers_alive(scope: &Scope) {
     for name in scope.keep_held_peers_alive() {
         let note = format!(
             "`{name}` runs until this executable exits, since a handle to it outlives the test; if \
@@ -444,7 +448,11 @@ fn end_scope(scope: &Scope) -> Vec<JudgedIncident> {
         );
         report::print_note(scope.name(), &RunNote::Problem(note));
     }
+}
 
+/// Stops the linked peers to which no handle is left, and returns the incidents of the test.
+fn end_scope(scope: &Scope) -> Vec<JudgedIncident> {
+    keep_held_peers_alive(scope);
     if runner::is_nextest() {
         // Only the exit of the process shows whether the peers' further output belongs in a bundle.
         scope.set_muted(true);

@@ -27,6 +27,8 @@ use crate::outcome::{AttemptOutcome, FinishedUnit, PeerSnapshots, ReportSubject}
 pub(super) enum AttemptKind {
     Retried,
     Final,
+    /// The attempt is still running, and may get another bundle.
+    Unfinished,
 }
 
 /// Writes the bundles of a run.
@@ -198,11 +200,13 @@ pub(super) fn write(
         }
     }
 
-    let retried_attempt = match kind {
-        AttemptKind::Retried => Some(report.attempt),
-        AttemptKind::Final => None,
+    let directory = match kind {
+        AttemptKind::Retried => Bundle::create_directory(&report.name, Some(report.attempt))?,
+        AttemptKind::Final => Bundle::create_directory(&report.name, None)?,
+        AttemptKind::Unfinished => {
+            Bundle::create_directory(&format!("{}-unfinished", report.name), None)?
+        }
     };
-    let directory = Bundle::create_directory(&report.name, retried_attempt)?;
 
     bundle_facts.sources = sources;
     for dump in &finished.bundle_contents.dumps {

@@ -30,6 +30,13 @@ struct PostponedReport {
     text: String,
 }
 
+#[derive(Clone, Copy)]
+enum BundleRole {
+    Final,
+    /// The bundle stays only if the process aborts.
+    Provisional,
+}
+
 pub(crate) struct PlainTestReport {
     report: Report,
     text: String,
@@ -37,7 +44,20 @@ pub(crate) struct PlainTestReport {
 
 impl PlainTestReport {
     /// Renders the failure of the test `name`, and writes its bundle.
-    pub(crate) fn new(name: &str, mut outcome: AttemptOutcome) -> Self {
+    pub(crate) fn new(name: &str, outcome: AttemptOutcome) -> Self {
+        Self::write(name, outcome, BundleRole::Final)
+    }
+
+    /// Like [`Self::new`], but leaves the usual name of the bundle to a later report.
+    pub(crate) fn provisional(name: &str, outcome: AttemptOutcome) -> Self {
+        Self::write(name, outcome, BundleRole::Provisional)
+    }
+
+    fn write(
+        name: &str,
+        mut outcome: AttemptOutcome,
+        #[cfg_attr(not(feature = "harness"), expect(unused_variables))] role: BundleRole,
+    ) -> Self {
         // Only the report of a panic is printed next to the output that libtest has captured. Any
         // other report must repeat that output, unless it was shown live.
         let is_panic = matches!(outcome.attempt.problem, Some(Problem::Panicked(_)));
@@ -54,7 +74,11 @@ impl PlainTestReport {
         finished.add_rerun_command();
         #[cfg(feature = "harness")]
         if crate::bundle::is_enabled() {
-            let written = super::bundle::write(&mut finished, super::bundle::AttemptKind::Final);
+            let kind = match role {
+                BundleRole::Final => super::bundle::AttemptKind::Final,
+                BundleRole::Provisional => super::bundle::AttemptKind::Unfinished,
+            };
+            let written = super::bundle::write(&mut finished, kind);
             if let Err(error) = written {
                 super::bundle::add_comments(&mut finished.report, [error.to_string()]);
             }

@@ -20,6 +20,7 @@ use super::failure_text::FailureText;
 use super::{facts, findings, shortened};
 use crate::cause::first_cause::FirstCause;
 use crate::cause::ranking::Diagnosis;
+use crate::facts::labels::Labels;
 use crate::foreign::backtraces;
 use crate::phrases::format_seconds;
 use crate::report::{Attempt, InvalidHistory, Report, ReportUnit};
@@ -30,18 +31,26 @@ const MAX_CONTINUATION_LINES: usize = 4;
 /// The prefixes of the two lines in which `assert_eq!` shows the compared values.
 const COMPARED_VALUE_PREFIXES: [&str; 2] = ["left: ", "right: "];
 
+/// How the messages of `assert!` and `assert_eq!` begin.
+const ASSERTION_BEGINNINGS: [&str; 2] = ["assertion failed: ", "assertion `left "];
+
 /// What went wrong in an attempt. It is displayed as a paragraph.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Cause {
     /// What is proven to have gone wrong on a node before the test or hook failed.
     proven: Option<FirstCause>,
     failure: FailureText,
     /// The source location that the subject of `failure` names.
     location: Option<Location>,
+    /// Whether this library has written the text of `failure`, and not the code of the user.
+    is_own_text: bool,
+    /// The panics of the threads and tasks of a plain test.
+    background_panics: Vec<FailureText>,
     /// The histories that were found to be invalid after the failure.
     invalid_histories: Vec<InvalidHistory>,
     /// The findings and facts that follow the failure, because they prove nothing about it.
     context: Vec<String>,
+    labels: Labels,
 }
 
 impl Cause {
@@ -66,7 +75,18 @@ impl Cause {
             }
             (_, None) => FailureText::default(),
         };
+        let is_own_text = problem.as_ref().is_some_and(|problem| {
+            problem.message().is_empty() || problem.library_error().is_some()
+        });
+        let background_panics = attempt
+            .background_panics
+            .iter()
+            .filter_map(FailureText::for_background_panic)
+            .collect();
         Self {
+            is_own_text,
+            background_panics,
+            labels: attempt.labels.clone(),
             proven: diagnosis.proven_cause().cloned(),
             failure,
             location: problem.and_then(|problem| problem.location().cloned()),
@@ -91,10 +111,24 @@ impl Cause {
         let failure = &mut self.failure;
         failure.message = shortened::shorten_message(&failure.message);
         failure.backtrace = failure.backtrace.as_deref().and_then(shorten_backtrace);
-        if let Some(later) = &mut failure.followed_by {
-            later.message = shortened::shorten_message(&later.message);
+        for panic in &mut self.background_panics {
+            panic.message = shortened::shorten_message(&panic.message);
         }
         self
+    }
+
+    /// Also gives labels to the names without backquotes, if this library has written the failure.
+    pub(super) fn for_terminal(mut self) -> Self {
+        if self.is_own_text {
+            let replace = |text: &str| self.labels.replace_names_for_terminal(text);
+            self.failure.subject = replace(&self.failure.subject);
+            self.failure.message = replace_before_assertion(&self.failure.message, replace);
+        }
+        self
+    }
+
+    fn label_message(&self, message: &str) -> String {
+        replace_before_assertion(message, |text| self.labels.replace_names(text))
     }
 
     /// Says in one line what went wrong and where, for nextest and JUnit.
@@ -106,10 +140,11 @@ impl Cause {
             headline = format!("{summary}; {}", format_delay(proven.time_before_failure()));
         }
         headline.push_str(&self.failure.subject.replace('\n', "; "));
+        headline = self.labels.replace_names(&headline);
 
         let message = match &self.failure.headline_message {
-            Some(message) => message,
-            None => &self.failure.message,
+            Some(message) => self.label_message(message),
+            None => self.label_message(&self.failure.message),
         };
         let first_paragraph: Vec<&str> = message
             .lines()
@@ -143,37 +178,49 @@ impl Cause {
 
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let label = |text: &str| self.labels.replace_names(text);
         if let Some(proven) = &self.proven {
-            writeln!(f, "{}", findings::render_first_cause(proven))?;
+            writeln!(f, "{}", label(&findings::render_first_cause(proven)))?;
             if findings::is_one_event(proven) {
                 f.write_str(&format_delay(proven.time_before_failure()))?;
             }
         }
 
-        f.write_str(&self.failure.subject)?;
+        f.write_str(&label(&self.failure.subject))?;
         if !self.failure.message.is_empty() {
-            write!(f, ":\n{}", truncate_and_indent(&self.failure.message))?;
+            let message = self.label_message(&self.failure.message);
+            write!(f, ":\n{}", truncate_and_indent(&message))?;
         }
         if let Some(backtrace) = &self.failure.backtrace {
             write!(f, "\n  backtrace:\n{}", backtrace.trim_end())?;
         }
-        if let Some(later) = &self.failure.followed_by {
-            let message = truncate_and_indent(&later.message);
-            write!(f, "\nthen {}:\n{message}", later.subject)?;
+        for panic in &self.background_panics {
+            let message = self.label_message(&panic.message);
+            write!(f, "\n{}:\n{}", panic.subject, truncate_and_indent(&message))?;
         }
 
         for InvalidHistory { file, explanation } in &self.invalid_histories {
             write!(
                 f,
                 "\nthe test did not get to check `{file}`, which is invalid so far:\n{}",
-                truncate_and_indent(explanation)
+                truncate_and_indent(&label(explanation))
             )?;
         }
         for part in &self.context {
-            write!(f, "\n{part}")?;
+            write!(f, "\n{}", label(part))?;
         }
         Ok(())
     }
+}
+
+/// Applies `replace` to a message up to its failed assertion, if it has one. The values that an
+/// assertion compares may differ only in how they name a node.
+fn replace_before_assertion(message: &str, replace: impl Fn(&str) -> String) -> String {
+    let starts = ASSERTION_BEGINNINGS
+        .iter()
+        .filter_map(|beginning| message.find(beginning));
+    let (before, assertion) = message.split_at(starts.min().unwrap_or(message.len()));
+    replace(before) + assertion
 }
 
 /// Renders what follows the failure: the findings if none of them is a proof, the defects that do

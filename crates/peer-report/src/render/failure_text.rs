@@ -22,8 +22,6 @@ pub(super) struct FailureText {
     /// The text that replaces `message` in the headline, if any.
     pub(super) headline_message: Option<String>,
     pub(super) backtrace: Option<String>,
-    /// The test's own failure, if this text is about an earlier panic of one of its threads.
-    pub(super) followed_by: Option<Box<FailureText>>,
 }
 
 impl FailureText {
@@ -74,17 +72,12 @@ impl FailureText {
         let at_location = format_at_location(problem.location());
         match problem {
             Problem::Panicked(PanicProblem {
-                background: Some(background),
+                background: Some(source),
                 ..
-            }) => {
-                let source = &background.source;
-                let subject = format!("{source} of test `{name}` panicked{at_location}");
-                let mut text = Self::new(subject, problem);
-                if let Some(own_failure) = &background.followed_by {
-                    text.followed_by = Some(Box::new(Self::for_plain_test(name, own_failure)));
-                }
-                text
-            }
+            }) => Self::new(
+                format!("{source} of test `{name}` panicked{at_location}"),
+                problem,
+            ),
             Problem::Panicked(_) => {
                 Self::new(format!("test `{name}` panicked{at_location}"), problem)
             }
@@ -103,6 +96,14 @@ impl FailureText {
             ),
             _ => Self::new(format!("test `{name}` failed{at_location}"), problem),
         }
+    }
+
+    /// Describes the panic of a thread or a task of a plain test, which follows the test's failure.
+    pub(super) fn for_background_panic(panic: &PanicProblem) -> Option<Self> {
+        let source = panic.background.as_ref()?;
+        let at_location = format_at_location(panic.location.as_ref());
+        let subject = format!("{source} of the test has panicked{at_location}");
+        Some(Self::new(subject, &panic.message))
     }
 
     /// Describes the failure of the hook `name`.

@@ -78,7 +78,7 @@ impl<'a> EarlierAttempt<'a> {
         Self {
             attempt,
             cause: text,
-            headline: attempt.labels.replace_names(&cause.headline()),
+            headline: cause.headline(),
             length,
         }
     }
@@ -138,7 +138,7 @@ impl<'a> RenderedReport<'a> {
                 let _ = write!(text, "\n\n{note}");
             }
             cause_text = Some(text);
-            headline = attempt.labels.replace_names(&cause.headline());
+            headline = cause.headline();
         } else {
             cause_text = earlier_attempts.first().map(EarlierAttempt::text);
             headline = format!("{} {}", report.name, format_verdict(&report.verdict));
@@ -154,6 +154,16 @@ impl<'a> RenderedReport<'a> {
             headline,
             earlier_attempts,
             details,
+        }
+    }
+
+    /// The headline with the labels that only the terminal gets.
+    pub fn headline_for_terminal(&self) -> String {
+        match attempt_to_explain(self.report) {
+            Some(attempt) => Cause::for_attempt(self.report, attempt)
+                .for_terminal()
+                .headline(),
+            None => self.headline.clone(),
         }
     }
 
@@ -288,12 +298,10 @@ fn attempt_to_explain(report: &Report) -> Option<&Attempt> {
 /// Renders a cause as a paragraph. A brief report shortens it, and quotes source code.
 fn render_cause(cause: &Cause, attempt: &Attempt, length: ReportLength) -> String {
     if length == ReportLength::Full {
-        return attempt.labels.replace_names(&cause.to_string());
+        return cause.to_string();
     }
 
-    let text = attempt
-        .labels
-        .replace_names_for_terminal(&cause.clone().shortened().to_string());
+    let text = cause.clone().shortened().for_terminal().to_string();
     locations_to_quote(attempt)
         .iter()
         .find_map(|location| source_code::insert_code(&text, location, &attempt.bundle.sources))

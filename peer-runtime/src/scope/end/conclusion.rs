@@ -12,7 +12,7 @@ use peer_node::diag::error::Error;
 use super::sharing::is_among;
 use crate::faults::network_session::NetworkDetail;
 use crate::scope::handle::Scope;
-use crate::scope::handle::stop::{StopCause, StopDeadlineFuture, run_until_deadline};
+use crate::scope::handle::stop::{StopCause, StopDeadlineFuture, no_deadline, run_until_deadline};
 use crate::verdicts::incident::JudgedIncident;
 use crate::verdicts::verdict::VerdictContext;
 use crate::verdicts::warning::IncidentPolicy;
@@ -42,10 +42,6 @@ impl<'a> ScopeEndReason<'a> {
             too_late: no_deadline(),
         }
     }
-}
-
-fn no_deadline() -> StopDeadlineFuture<'static> {
-    Box::pin(std::future::pending())
 }
 
 /// The result of a scope.

@@ -16,6 +16,7 @@ use std::io;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use peer_base::util::io_thread;
@@ -38,6 +39,10 @@ const SCOPE_END_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A future that completes when the peers may take no more time to stop.
 pub(in crate::scope) type StopDeadlineFuture<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
+
+pub(in crate::scope) fn no_deadline() -> StopDeadlineFuture<'static> {
+    Box::pin(std::future::pending())
+}
 
 /// Why the peers of a scope stop.
 #[derive(Clone, Copy)]
@@ -182,6 +187,26 @@ impl Scope {
         }
     }
 
+    /// Takes the first step of the stop now, for a scope that ends only later. Whatever the linked
+    /// peers do until then is judged as a part of their final stop.
+    pub async fn begin_final_stop(&self) {
+        Self::begin_stop(&[self], Survivors::Excluded, &mut no_deadline()).await;
+        self.0.has_begun_final_stop.store(true, Ordering::SeqCst);
+    }
+
+    /// Takes the first step of a stop.
+    async fn begin_stop(
+        scopes: &[&Self],
+        survivors: Survivors,
+        too_late: &mut StopDeadlineFuture<'_>,
+    ) {
+        for scope in scopes {
+            scope.send_delayed_drops();
+        }
+        Self::record_stop(scopes, survivors, too_late).await;
+        Self::let_peers_settle(scopes, survivors, too_late).await;
+    }
+
     /// Stops the peers of these scopes, and kills those that are left when `too_late` completes.
     pub(in crate::scope) async fn stop_peers(
         scopes: &[&Self],
@@ -192,11 +217,12 @@ impl Scope {
             StopCause::ScopeEnded { .. } => Survivors::Excluded,
             StopCause::RunEnded => Survivors::Included,
         };
-        for scope in scopes {
-            scope.send_delayed_drops();
+        let mut unprepared = scopes.to_vec();
+        if survivors == Survivors::Excluded {
+            // A peer that is never idle would otherwise be awaited twice.
+            unprepared.retain(|scope| !scope.0.has_begun_final_stop.load(Ordering::SeqCst));
         }
-        Self::record_stop(scopes, survivors, too_late).await;
-        Self::let_peers_settle(scopes, survivors, too_late).await;
+        Self::begin_stop(&unprepared, survivors, too_late).await;
 
         for scope in scopes {
             match cause {

@@ -135,8 +135,7 @@ impl HumanReporter {
             self.terse_characters = 0;
         }
 
-        let labels = &result.last_attempt.labels;
-        let reason = labels.replace_names_for_terminal(&result.headline);
+        let reason = result.headline_for_terminal();
         let beginning = truncate::prefix(&reason, MAX_REASON_BYTES);
         let ellipsis = if beginning.len() < reason.len() {
             " .."
