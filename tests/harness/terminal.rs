@@ -87,6 +87,31 @@ fn a_server_of_a_group_or_of_the_run_has_a_label_of_its_own() {
 }
 
 #[test]
+fn a_warning_and_a_report_give_a_shared_server_the_same_number() {
+    let arguments = ["passes_with_two_shared_namesakes", "--ignored"];
+    let passed = run(&mut suite(OWN, &arguments)).passed();
+    passed.says(&["(panic): `node#2` "]);
+
+    let failed = fail(OWN, &["gives_up_with_two_shared_namesakes", "--ignored"]);
+    failed.says(&["`node#2` panicked"]);
+}
+
+#[test]
+fn an_assertion_keeps_the_names_that_it_compares() {
+    let ran = fail(OWN, &["compares_names", "--ignored"]);
+    let compared: Vec<&str> = ran
+        .stdout
+        .lines()
+        .filter(|line| line.contains("left: ") || line.contains("right: "))
+        .collect();
+    // The reason has both values, and the report has one on each line.
+    assert!(compared.len() >= 3, "{}", ran.stdout);
+    for line in compared {
+        assert!(!line.contains("nodes[0]"), "{line}");
+    }
+}
+
+#[test]
 fn a_brief_report_has_each_line_of_a_printed_value() {
     for target in BOTH {
         let ran = fail(target, &["fails_after_dbg"]);

@@ -302,11 +302,10 @@ fn report_scope_incidents(scope: &Scope, body_status: BodyStatus) {
 /// Like [`report_scope_incidents`], for the servers of the shared functions that were used.
 fn report_fixture_incidents() {
     let CheckReply {
-        failures,
-        warnings,
-        labels,
-        ..
+        failures, warnings, ..
     } = used_fixtures::check_remaining_incidents();
+    // These lines name no test, and each test numbers the shared servers in its own order.
+    let labels = Labels::default();
     print_warnings(warnings, &labels);
     for problem in failures.iter().filter_map(|failure| failure.problem()) {
         print_and_fail_run(problem, &labels);

@@ -119,6 +119,41 @@ async fn uses_a_shared_namesake() -> peer::Result {
     Ok(())
 }
 
+#[peer::shared]
+async fn shared_quiet_node() -> peer::Result<()> {
+    ct_peer!().await?;
+    Ok(())
+}
+
+#[peer::shared]
+async fn shared_loud_node() -> peer::Result<()> {
+    ct_peer!().await?.call(survive_a_panic, ()).await?;
+    Ok(())
+}
+
+#[peer_test]
+#[ignore = "run by another test"]
+async fn passes_with_two_shared_namesakes() -> peer::Result {
+    shared_quiet_node().await?;
+    shared_loud_node().await?;
+    Ok(())
+}
+
+#[peer_test]
+#[ignore = "run by another test"]
+async fn gives_up_with_two_shared_namesakes() -> peer::Result {
+    shared_quiet_node().await?;
+    shared_loud_node().await?;
+    Err("no reply".into())
+}
+
+#[peer_test(nodes = 1)]
+#[ignore = "run by another test"]
+async fn compares_names(nodes: Nodes) {
+    let name = nodes[0].name();
+    assert_eq!(format!("<`{name}`>"), format!("< {name}: up>"));
+}
+
 #[peer_group]
 mod group {
     use super::*;

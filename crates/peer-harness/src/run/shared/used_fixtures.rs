@@ -56,6 +56,8 @@ pub(crate) fn add(scope: &Scope, client: Arc<FixtureClient>) {
         processes,
         output_claims: Vec::new(),
     });
+    // Number the servers now, so that every later warning and report agrees.
+    scope.add_labels(&resources.labels);
 
     let mut clients = FixtureClients::new();
     for address in &resources.functions {
@@ -166,6 +168,7 @@ pub(crate) fn hand_over_resources(scope: &Scope) -> FixtureResources {
         directories,
         processes,
         functions: USED_FUNCTIONS.lock().keys().cloned().collect(),
+        labels: scope.labels(),
     }
 }
 
@@ -205,9 +208,7 @@ pub(crate) fn check_incidents(scope: &Scope) -> CheckReply {
             .retain(|address, _| !used.contains_key(address));
     }
 
-    let reply = check_all(&used, &request);
-    scope.add_labels(&reply.labels);
-    reply
+    check_all(&used, &request)
 }
 
 /// At the exit of this process, returns the incidents of its shared functions that no test has
@@ -227,7 +228,6 @@ fn check_all(clients: &FixtureClients, request: &FixtureRequest) -> CheckReply {
         let reply = client.check(request);
         merged.failures.extend(reply.failures);
         merged.warnings.extend(reply.warnings);
-        merged.labels.extend(&reply.labels);
         merged.output_tails.extend(reply.output_tails);
     }
     merged
