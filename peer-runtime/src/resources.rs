@@ -5,11 +5,13 @@
 //! A *slot* is the right to run one node, and a *segment* is System V shared memory.
 
 mod disposable;
+mod liveness;
 mod ports;
 mod priv_dir;
 mod priv_dir_name;
 pub mod qualified_pid;
 pub mod retention;
+pub mod run_mark;
 mod segments;
 pub mod slots;
 mod temp_dir;

@@ -295,6 +295,9 @@ impl ErlangNodeSetup<'_> {
 
 /// Writes a file that only this user can read. It replaces an old file instead of overwriting it,
 /// because the mode applies only to a new file.
+///
+/// Proof of ownership: `path` is one of the names that `peer` reserves in the directory that it has
+/// created for the node. A link at that path is replaced, and not followed.
 fn write_private(path: &Path, content: &[u8]) -> io::Result<()> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),

@@ -16,15 +16,16 @@ mod short_path;
 mod tcp_owner;
 
 pub use ancestor_stderr::{open_parent_stderr, open_stderr_of};
-pub(crate) use files::OPEN_TO_ENTER;
 pub use files::files_open_for_writing;
+pub(crate) use files::{OPEN_TO_ENTER, create_fifo_or_socket};
 #[cfg(hosts)]
 pub(crate) use libraries::loaded_libraries;
 pub use limits::{read_limits, read_open_ports};
 pub(crate) use locks::{LOCK_RETRY_INTERVAL, open_lock};
 pub use machine::core_pattern;
 pub(crate) use machine::{
-    available_memory, awaits_crash_signal, is_dumping_core, lacks_capability, out_of_memory_kills,
+    available_memory, awaits_crash_signal, boot_id, is_dumping_core, lacks_capability,
+    out_of_memory_kills,
 };
 #[cfg(hosts)]
 pub(crate) use ports::{default_interface, network_identity};

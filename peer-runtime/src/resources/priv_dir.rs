@@ -207,6 +207,9 @@ impl PrivDir {
 
     /// Removes the directory, or returns its path if it is to be kept. Fails if the directory
     /// cannot be removed.
+    ///
+    /// Proof of ownership: this process has created the directory, or one of its peers has, at a
+    /// path with this process's pid that was free when it was planned. No link is followed.
     pub(crate) fn end(&self, mut fate: DirectoryFate) -> io::Result<Option<PathBuf>> {
         if fate == DirectoryFate::Remove && self.is_kept() {
             fate = DirectoryFate::Keep;
@@ -232,6 +235,7 @@ impl PrivDir {
             // Renew the mark by which later runs prune the directory. If a node has created the
             // directory, that node may have known neither the run nor `PEER_KEEP_DIRS`.
             retention::mark_owner(&path, std::process::id(), (self.runner_pid)());
+            retention::mark_released(&path);
             return Ok(Some(path));
         }
 
@@ -381,5 +385,37 @@ mod tests {
             secure_dir::MODE
         );
         assert_eq!(directory.end(DirectoryFate::Remove).unwrap(), None);
+    }
+
+    #[test]
+    fn the_end_of_a_scope_follows_no_link() {
+        let bystander = PrivDir::new(Some("suite::bystander"), std::process::id);
+        let files = bystander.create_peer_dir("files").unwrap();
+
+        let replaced = PrivDir::new(Some("suite::replaced"), std::process::id);
+        let link = replaced.planned_path().unwrap();
+        std::os::unix::fs::symlink(bystander.create().unwrap(), &link).unwrap();
+        replaced.end(DirectoryFate::Remove).unwrap();
+        fs::remove_file(link).unwrap();
+
+        let linking = PrivDir::new(Some("suite::linking"), std::process::id);
+        let own = linking.create().unwrap();
+        std::os::unix::fs::symlink(bystander.create().unwrap(), own.join("link")).unwrap();
+        linking.end(DirectoryFate::Remove).unwrap();
+
+        assert!(files.exists() && !own.exists());
+        bystander.end(DirectoryFate::Remove).unwrap();
+    }
+
+    #[test]
+    fn a_kept_directory_is_released_when_its_scope_ends() {
+        let directory = PrivDir::new(Some("suite::released"), std::process::id);
+        let path = directory.create().unwrap();
+        let has_xattrs = retention::belongs_to_active_run(&path);
+        assert!(!retention::is_released(&path));
+
+        directory.end(DirectoryFate::Keep).unwrap();
+        assert_eq!(retention::is_released(&path), has_xattrs);
+        fs::remove_dir(path).unwrap();
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::os::processes;
+use crate::os::processes::{self, ProcessTableEntry};
 
 /// A pid together with the pid namespace in which it is valid. In any other namespace, the pid
 /// alone would name another process, or none.
@@ -23,9 +23,9 @@ impl QualifiedPid {
         }
     }
 
-    /// Returns the pid if it is valid in this process's namespace.
-    pub(crate) fn local_pid(self) -> Option<u32> {
-        (self.namespace == processes::pid_namespace()).then_some(self.pid)
+    /// Whether the process is known to be gone. That is never known in another namespace.
+    pub fn has_ended(self) -> bool {
+        self.namespace == processes::pid_namespace() && ProcessTableEntry::read(self.pid).is_none()
     }
 
     /// Accepts only the exact text of a qualified pid, and no name that a user has extended.

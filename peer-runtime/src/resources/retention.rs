@@ -5,6 +5,9 @@
 //! Only a directory with a mark is removed. The mark is an extended attribute, so a test still gets
 //! an empty directory. It includes the directory's name, so a directory that the user has renamed
 //! stays.
+//!
+//! The processes of a run in another container or on another machine cannot be seen. So its
+//! directory is removed only if its scope has *released* it, which a killed run has not done.
 
 use std::collections::HashMap;
 use std::fs;
@@ -12,20 +15,23 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use peer_base::util::timeouts::MIN_BUNDLE_RETENTION;
-use peer_base::util::{name, setting, sort};
+use peer_base::util::{setting, sort};
 use rustix::fs::{XattrFlags, lgetxattr, lremovexattr, lsetxattr};
 
-use crate::os::processes::{self, ProcessTableEntry};
+use super::liveness::{is_running, process_identity, process_table_name};
 use crate::os::{directory, secure_dir};
 
 /// The number of most recent runs whose files are kept, including the current run.
 const KEPT_RUNS: usize = 10;
-/// How long a run in another container counts as running, because its processes cannot be seen.
-const INVISIBLE_RUN_LIFETIME: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+/// How long the unused files of a run in another container or on another machine are kept. That run
+/// may still go on, and then its report has not been read yet.
+pub(super) const INVISIBLE_RUN_RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// The attribute of a scope's directory: `<host>/<runner>/<process>/<name of the directory>`. The
 /// first field is the [`process_table_name`].
 const RUN_XATTR: &str = "user.peer.run";
+/// The attribute of a kept directory whose scope has ended. It has no value.
+const RELEASED_XATTR: &str = "user.peer.released";
 /// The attribute of the parent of those directories. It names the last run that has pruned them.
 const PRUNED_XATTR: &str = "user.peer.pruned";
 /// An attribute with a longer value is read as missing.
@@ -44,46 +50,8 @@ pub fn expired_runs<T>(
         .filter(move |run| is_older(last_changed(run), MIN_BUNDLE_RETENTION))
 }
 
-fn is_older(time: SystemTime, age: Duration) -> bool {
+pub(super) fn is_older(time: SystemTime, age: Duration) -> bool {
     time.elapsed().is_ok_and(|elapsed| elapsed > age)
-}
-
-/// Whether a run in another container counts as ended, given when its file has last changed.
-pub(crate) fn has_invisible_run_ended(changed: SystemTime) -> bool {
-    is_older(changed, INVISIBLE_RUN_LIFETIME)
-}
-
-/// Returns a name that is equal for the processes that see the same pids. It includes the pid
-/// namespace, because a container may have the host name of its machine.
-fn process_table_name() -> String {
-    let host = name::short_host_name();
-    match processes::pid_namespace() {
-        Some(namespace) => format!("{host}:{namespace:x}"),
-        None => host,
-    }
-}
-
-/// Returns `<pid>-<start time>`, which differs from the identity of a later process with the same
-/// pid. The start time is 0 if the process is not running.
-fn process_identity(pid: u32) -> String {
-    let start_time = match ProcessTableEntry::read(pid) {
-        Some(process) if !process.has_ended() => process.start_time,
-        _ => 0,
-    };
-    format!("{pid}-{start_time}")
-}
-
-/// Whether the process with this [`process_identity`] still runs.
-fn is_running(identity: &str) -> bool {
-    let Some((pid, start_time)) = identity.split_once('-') else {
-        return false;
-    };
-    // The identity of a process that had already ended would match as long as its pid is unused.
-    if start_time == "0" {
-        return false;
-    }
-    pid.parse()
-        .is_ok_and(|pid| process_identity(pid) == identity)
 }
 
 pub(super) fn read_xattr(path: &Path, name: &str) -> Option<String> {
@@ -115,6 +83,16 @@ pub(super) fn mark_owner(directory: &Path, owner_pid: u32, runner_pid: u32) {
 
     // On a file system without extended attributes, the directory is never pruned.
     let _ = lsetxattr(directory, RUN_XATTR, mark.as_bytes(), XattrFlags::empty());
+}
+
+/// Records that the scope of a kept directory has ended, so that no peer uses the directory.
+pub(super) fn mark_released(directory: &Path) {
+    // Without the attribute, only a run that sees the same processes prunes the directory.
+    let _ = lsetxattr(directory, RELEASED_XATTR, b"", XattrFlags::empty());
+}
+
+pub(super) fn is_released(directory: &Path) -> bool {
+    read_xattr(directory, RELEASED_XATTR).is_some()
 }
 
 /// Whether the run that has marked `directory` is visible from here, and still goes on.
@@ -156,9 +134,11 @@ impl RetainedDir {
         };
 
         let changed = path.metadata().ok()?.modified().ok()?;
-        // The processes of another container or machine cannot be seen.
-        let may_run_elsewhere = host != process_table_name() && !has_invisible_run_ended(changed);
-        let is_in_use = may_run_elsewhere || is_running(runner) || is_running(process);
+        let is_in_use = if host == process_table_name() {
+            is_running(runner) || is_running(process)
+        } else {
+            !is_released(&path) || !is_older(changed, INVISIBLE_RUN_RETENTION)
+        };
 
         let is_renamed = path.file_name()? != dir_name;
         if is_renamed || !secure_dir::is_own(&path) {
@@ -174,6 +154,9 @@ impl RetainedDir {
 }
 
 /// Removes the directories of old runs from `parent`.
+///
+/// Proof of ownership: the directory belongs to this user, is no link, and has a mark with its own
+/// name. The processes in the mark have ended, or, if they cannot be seen, have released it.
 pub(super) fn prune(parent: &Path) {
     let Ok(entries) = fs::read_dir(parent) else {
         return;
@@ -217,6 +200,11 @@ fn removable_dirs(retained: Vec<RetainedDir>) -> Vec<PathBuf> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs::File;
+    use std::os::unix::fs::symlink;
+
+    use peer_base::text::unique_name::random_name;
+
     use super::*;
 
     fn retained_dir(run: u64, age_in_minutes: u64, is_in_use: bool) -> RetainedDir {
@@ -244,12 +232,50 @@ mod tests {
     }
 
     #[test]
-    fn a_process_is_known_by_its_start() {
-        let identity = process_identity(std::process::id());
-        assert!(
-            is_running(&identity)
-                && !is_running(&format!("{identity}1"))
-                && !is_running(&process_identity(u32::MAX))
-        );
+    fn only_marked_directories_that_no_run_uses_are_pruned() {
+        let parent = std::env::temp_dir().join(random_name("peer-retention"));
+        let create_old = |name: &str| {
+            let path = parent.join(name);
+            fs::create_dir_all(&path).unwrap();
+            let directory = File::open(&path).unwrap();
+            directory.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+            path
+        };
+        let mark = |path: &Path, table: &str, runner: &str| {
+            let name = path.file_name().unwrap().display();
+            let mark = format!("{table}/{runner}/{runner}/{name}");
+            lsetxattr(path, RUN_XATTR, mark.as_bytes(), XattrFlags::empty()).is_ok()
+        };
+        let here = process_table_name();
+
+        let ended = create_old("it-test-1-1");
+        let has_xattrs = mark(&ended, &here, "1-0");
+        let released_elsewhere = create_old("it-test-2-1");
+        mark(&released_elsewhere, "elsewhere", "2-0");
+        mark_released(&released_elsewhere);
+        for number in 0..KEPT_RUNS {
+            let recent = parent.join(format!("recent-{number}"));
+            fs::create_dir(&recent).unwrap();
+            mark(&recent, &here, &format!("1{number}-0"));
+        }
+
+        let unmarked = create_old("it-test-3-1");
+        let running = create_old("it-test-4-1");
+        mark(&running, &here, &process_identity(std::process::id()));
+        let running_elsewhere = create_old("it-test-5-1");
+        mark(&running_elsewhere, "elsewhere", "5-0");
+        let saved = create_old("saved/it-test-6-1");
+        mark(&saved, &here, "6-0");
+        let link = parent.join("it-test-6-1");
+        symlink(saved, &link).unwrap();
+
+        prune(&parent);
+        for path in [ended, released_elsewhere] {
+            assert_eq!(path.exists(), !has_xattrs, "{path:?}");
+        }
+        for path in [unmarked, running, running_elsewhere, link] {
+            assert!(path.exists(), "{path:?}");
+        }
+        fs::remove_dir_all(parent).unwrap();
     }
 }

@@ -255,7 +255,8 @@ pub(super) fn start_labelled(options: StartOptions, label: Option<Arc<str>>) -> 
 /// A later run removes a kept directory once it is older than an hour and not from one of the last
 /// ten runs that kept any. Rename it to save it. A run with `PEER_KEEP_DIRS=1` removes none, and
 /// its own are never removed. Neither are those on a file system without extended attributes. The
-/// directory of a run in another container stays for at least a week.
+/// directory of a run in another container or on another machine stays for at least a week, and
+/// for good if that run was killed.
 ///
 /// In a node, the directory is `<name of the node>` inside the directory of the scope that started
 /// the node. It survives a [`restart`](crate::Peer::restart), and is removed or kept together with

@@ -75,6 +75,8 @@ impl NestedScope {
 }
 
 /// Stops the peers of a nested scope, and removes its files, which are in `directory`.
+///
+/// Proof of ownership: this process has created `directory`, under a unique name.
 async fn end_and_remove(scope: Scope, directory: PathBuf) {
     let why = "its check ended";
     Scope::end(&[&scope], ScopeEndReason::DuringTest { why }).await;

@@ -1,6 +1,8 @@
 //! The guard of a file lock.
 
 use std::fs::File;
+use std::io;
+use std::path::Path;
 
 use rustix::fs::{FlockOperation, flock};
 
@@ -17,4 +19,9 @@ impl Drop for LockedFile {
         // descriptor. If this call fails, the lock ends with the last copy.
         let _ = flock(&self.file, FlockOperation::Unlock);
     }
+}
+
+/// Opens a file that only serves as a lock. Creates it if it is missing, and never truncates it.
+pub fn open_for_locking(path: &Path) -> io::Result<File> {
+    File::options().append(true).create(true).open(path)
 }

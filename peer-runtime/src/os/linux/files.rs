@@ -1,15 +1,22 @@
-//! Lists the descriptors of other processes, and defines the flags for opening a working directory.
+//! Lists the descriptors of other processes, creates special files, and defines the flags for
+//! opening a working directory.
 
-use std::fs;
 use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::{fs, io};
 
-use rustix::fs::OFlags;
+use rustix::fs::{CWD, FileType, Mode, OFlags, mknodat};
 
 use crate::os::process_facts::WritableFile;
 use crate::os::procfs::ProcDir;
 
 /// The flags for opening a directory only to change into it. They require no read permission.
 pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::PATH;
+
+/// Creates a fifo, or a socket without a listener.
+pub(crate) fn create_fifo_or_socket(path: &Path, kind: FileType, mode: Mode) -> io::Result<()> {
+    Ok(mknodat(CWD, path, kind, mode, 0)?)
+}
 
 /// Lists the descriptors that a process has open for writing.
 pub fn files_open_for_writing(pid: u32) -> Vec<WritableFile> {

@@ -1,8 +1,13 @@
-//! The memory and the core files of this machine, the signs that a process is crashing, and the
-//! capabilities of this thread.
+//! The boot id, the memory and the core files of this machine, the signs that a process is
+//! crashing, and the capabilities of this thread.
 
 use crate::os::process_facts::PtraceStopMeaning;
 use crate::os::procfs::{self, ProcDir, RunState};
+
+/// Returns the random id of the running kernel, which all its containers share.
+pub(crate) fn boot_id() -> Option<String> {
+    procfs::sysctl("kernel/random/boot_id").ok()
+}
 
 /// Returns how many bytes of memory are available to new processes.
 pub(crate) fn available_memory() -> Option<u64> {

@@ -28,6 +28,10 @@ pub fn read_open_ports(_: u32) -> Option<Vec<u16>> {
     None
 }
 
+pub(crate) fn boot_id() -> Option<String> {
+    None
+}
+
 pub(crate) fn available_memory() -> Option<u64> {
     None
 }
@@ -86,5 +90,14 @@ pub(crate) fn is_udp_port_bound(_: u16) -> io::Result<bool> {
 pub(crate) fn is_connected_to(_: &std::os::fd::OwnedFd, _: u32) -> io::Result<bool> {
     let problem =
         "`Connection::Tcp` to an Erlang node needs Linux with glibc; use `Connection::StandardIo`";
+    Err(io::Error::new(io::ErrorKind::Unsupported, problem))
+}
+
+pub(crate) fn create_fifo_or_socket(
+    _: &std::path::Path,
+    _: rustix::fs::FileType,
+    _: rustix::fs::Mode,
+) -> io::Result<()> {
+    let problem = "a fifo or a socket cannot be copied on this system";
     Err(io::Error::new(io::ErrorKind::Unsupported, problem))
 }

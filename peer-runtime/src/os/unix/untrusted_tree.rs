@@ -3,36 +3,36 @@
 //! That user could replace any entry with a link to a file of root. So each entry is opened
 //! relative to its directory, and no link is followed.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, Metadata, Permissions};
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown, lchown, symlink};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt, fchown, lchown, symlink};
 use std::path::Path;
 
 use peer_keeper::os::UserCredentials;
 use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags};
 
-enum TreeEntry<'a> {
+use crate::os::create_fifo_or_socket;
+
+enum TreeEntry {
     /// A regular file or a directory.
-    Open(&'a File, &'a Metadata),
+    Open(File, Metadata),
     Link {
-        target: &'a OsStr,
+        target: OsString,
         owner: u32,
+    },
+    /// A socket, a fifo or a device.
+    Special {
+        kind: FileType,
+        mode: Mode,
     },
 }
 
-type TreeVisitor<'a> = dyn FnMut(&Path, TreeEntry<'_>) -> io::Result<()> + 'a;
+type TreeVisitor<'a> = dyn FnMut(&Path, &TreeEntry) -> io::Result<()> + 'a;
 
-/// Visits the entry `name` of `parent`, and then all below it. `path` is the name that `visit` gets
-/// for it. Skips sockets, pipes and devices. An error in this entry also skips its children.
-fn walk(
-    parent: BorrowedFd<'_>,
-    name: &OsStr,
-    path: &Path,
-    visit: &mut TreeVisitor<'_>,
-) -> io::Result<()> {
+fn open_entry(parent: BorrowedFd<'_>, name: &OsStr) -> io::Result<TreeEntry> {
     let stat = rustix::fs::statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)?;
 
     match FileType::from_raw_mode(stat.st_mode) {
@@ -42,29 +42,40 @@ fn walk(
             let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
             let file = File::from(rustix::fs::openat(parent, name, flags, Mode::empty())?);
             let metadata = file.metadata()?;
-
-            visit(path, TreeEntry::Open(&file, &metadata))?;
-            if metadata.is_dir() {
-                walk_children(&file, path, visit)?;
-            }
-            Ok(())
+            Ok(TreeEntry::Open(file, metadata))
         }
         FileType::Symlink => {
             let target = rustix::fs::readlinkat(parent, name, Vec::new())?;
-            let link = TreeEntry::Link {
-                target: OsStr::from_bytes(target.as_bytes()),
+            Ok(TreeEntry::Link {
+                target: OsStr::from_bytes(target.as_bytes()).to_owned(),
                 owner: stat.st_uid,
-            };
-            visit(path, link)
+            })
         }
+        kind => Ok(TreeEntry::Special {
+            kind,
+            mode: Mode::from_raw_mode(stat.st_mode & 0o777),
+        }),
+    }
+}
+
+/// Visits `root`, and then all below it. `path` is the name that `visit` gets for `root`.
+fn walk(root: &Path, path: &Path, visit: &mut TreeVisitor<'_>) -> io::Result<()> {
+    walk_entry(&open_entry(CWD, root.as_os_str())?, path, visit)
+}
+
+/// Visits `entry`, and then all below it. An error in this entry also skips its children.
+fn walk_entry(entry: &TreeEntry, path: &Path, visit: &mut TreeVisitor<'_>) -> io::Result<()> {
+    visit(path, entry)?;
+    match entry {
+        TreeEntry::Open(file, metadata) if metadata.is_dir() => walk_children(file, path, visit),
         _ => Ok(()),
     }
 }
 
-/// Calls [`walk`] for each entry of `directory`. An error in one entry does not stop the others,
-/// and the first error is returned at the end. An entry that has vanished is no error.
+/// Walks each entry of `directory`. An error in one entry does not stop the others, and the first
+/// error is returned at the end. An entry that has vanished before it is opened is no error.
 fn walk_children(directory: &File, path: &Path, visit: &mut TreeVisitor<'_>) -> io::Result<()> {
-    let mut first_error = None;
+    let mut result = Ok(());
     for entry in Dir::read_from(directory)? {
         let entry = entry?;
         let name = OsStr::from_bytes(entry.file_name().to_bytes());
@@ -72,19 +83,14 @@ fn walk_children(directory: &File, path: &Path, visit: &mut TreeVisitor<'_>) -> 
             continue;
         }
 
-        let walked = walk(directory.as_fd(), name, &path.join(name), visit);
-        if let Err(error) = walked
-            && error.kind() != io::ErrorKind::NotFound
-            && first_error.is_none()
-        {
-            first_error = Some(error);
-        }
+        let walked = match open_entry(directory.as_fd(), name) {
+            Ok(child) => walk_entry(&child, &path.join(name), visit),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+            Err(error) => Err(error),
+        };
+        result = result.and(walked);
     }
-
-    match first_error {
-        Some(error) => Err(error),
-        None => Ok(()),
-    }
+    result
 }
 
 /// Gives a directory and its files to `user`. A file with several names keeps its owner, because
@@ -94,7 +100,7 @@ pub(crate) fn chown_tree(directory: &Path, user: &UserCredentials) -> io::Result
         return Ok(());
     }
 
-    walk(CWD, directory.as_os_str(), directory, &mut |_, entry| {
+    walk(directory, directory, &mut |_, entry| {
         let TreeEntry::Open(file, metadata) = entry else {
             return Ok(());
         };
@@ -106,24 +112,51 @@ pub(crate) fn chown_tree(directory: &Path, user: &UserCredentials) -> io::Result
     })
 }
 
-/// Moves a directory, also to another file system.
+/// Moves a directory, also to another file system. After a failed copy, `from` is unchanged.
+///
+/// Proof of ownership: the caller has created `from`, and `to` has a copy of each of its entries.
 pub(crate) fn move_tree(from: &Path, to: &Path) -> io::Result<()> {
     match fs::rename(from, to) {
         Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
             copy_tree(from, to)?;
-            fs::remove_dir_all(from)
+            remove_if_copied(from, to)
         }
         renamed => renamed,
+    }
+}
+
+/// Removes `from` if each of its entries has a copy in `to`. During the copy, another process may
+/// have removed a part of `to`, or added to `from`.
+fn remove_if_copied(from: &Path, to: &Path) -> io::Result<()> {
+    walk(from, to, &mut |path, entry| {
+        if path
+            .symlink_metadata()
+            .is_ok_and(|copy| is_copy_of(entry, &copy))
+        {
+            return Ok(());
+        }
+        let problem = format!("the copy `{}` is missing or incomplete", path.display());
+        Err(io::Error::other(problem))
+    })?;
+    fs::remove_dir_all(from)
+}
+
+fn is_copy_of(entry: &TreeEntry, copy: &Metadata) -> bool {
+    match entry {
+        TreeEntry::Open(_, original) if original.is_dir() => copy.is_dir(),
+        TreeEntry::Open(_, original) => copy.is_file() && copy.len() == original.len(),
+        TreeEntry::Link { .. } => copy.is_symlink(),
+        TreeEntry::Special { .. } => copy.file_type().is_fifo() || copy.file_type().is_socket(),
     }
 }
 
 /// Copies a directory. The copy belongs to this user, and others cannot enter it. Links keep their
 /// owner, which shows who has made them.
 fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
-    walk(CWD, from.as_os_str(), to, &mut |path, entry| match entry {
+    walk(from, to, &mut |path, entry| match entry {
         TreeEntry::Link { target, owner } => {
             symlink(target, path)?;
-            lchown(path, Some(owner), None)
+            lchown(path, Some(*owner), None)
         }
         TreeEntry::Open(..) if path == to => peer_base::os::secure_dir::create(path),
         TreeEntry::Open(_, metadata) if metadata.is_dir() => {
@@ -131,6 +164,14 @@ fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
             fs::set_permissions(path, plain_permissions(metadata))
         }
         TreeEntry::Open(file, metadata) => copy_file(file, metadata, path),
+        TreeEntry::Special {
+            kind: kind @ (FileType::Fifo | FileType::Socket),
+            mode,
+        } => create_fifo_or_socket(path, *kind, *mode),
+        TreeEntry::Special { .. } => {
+            let problem = format!("`{}` would be a device", path.display());
+            Err(io::Error::other(problem))
+        }
     })
 }
 
@@ -149,4 +190,81 @@ fn copy_file(mut file: &File, metadata: &Metadata, to: &Path) -> io::Result<()> 
 /// Returns the permissions without the setuid, setgid and sticky bits.
 fn plain_permissions(metadata: &Metadata) -> Permissions {
     Permissions::from_mode(metadata.mode() & 0o777)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::PathBuf;
+
+    use peer_base::text::unique_name::random_name;
+
+    use super::*;
+
+    /// Returns a new directory with a tree `from`, and with room for its copy `to`.
+    fn create_tree() -> [PathBuf; 3] {
+        let parent = std::env::temp_dir().join(random_name("peer-tree"));
+        let from = parent.join("from");
+        fs::create_dir_all(from.join("data")).unwrap();
+        fs::write(from.join("data/rows"), "1").unwrap();
+        symlink("data/rows", from.join("link")).unwrap();
+        let to = parent.join("to");
+        [parent, from, to]
+    }
+
+    #[test]
+    fn a_destination_that_vanishes_fails_the_copy() {
+        let [parent, from, to] = create_tree();
+        // `to` is never created, as if it had vanished right after its creation.
+        let copied = walk(&from, &to, &mut |path, _| {
+            if path == to {
+                return Ok(());
+            }
+            File::create_new(path).map(drop)
+        });
+
+        assert_eq!(copied.unwrap_err().kind(), io::ErrorKind::NotFound);
+        fs::remove_dir_all(parent).unwrap();
+    }
+
+    #[test]
+    fn only_a_complete_copy_removes_its_source() {
+        type Change = fn(&Path, &Path) -> io::Result<()>;
+        let changes: [Change; 6] = [
+            |_, to| fs::remove_dir_all(to),
+            |_, to| fs::remove_file(to.join("data/rows")),
+            |_, to| fs::remove_file(to.join("link")),
+            |_, to| fs::write(to.join("data/rows"), ""),
+            |from, _| fs::write(from.join("data/new"), ""),
+            |from, _| fs::write(from.join("data/rows"), "12"),
+        ];
+        let [parent, from, to] = create_tree();
+        for (number, change) in changes.into_iter().enumerate() {
+            let to = to.with_extension(number.to_string());
+            copy_tree(&from, &to).unwrap();
+            change(&from, &to).unwrap();
+
+            remove_if_copied(&from, &to).unwrap_err();
+            assert!(from.join("link").is_file(), "change {number}");
+        }
+
+        copy_tree(&from, &to).unwrap();
+        remove_if_copied(&from, &to).unwrap();
+        assert!(!from.exists());
+        assert_eq!(fs::read_to_string(to.join("link")).unwrap(), "12");
+        fs::remove_dir_all(parent).unwrap();
+    }
+
+    #[test]
+    #[cfg(linux_backend)]
+    fn fifos_and_sockets_are_copied() {
+        let [parent, from, to] = create_tree();
+        create_fifo_or_socket(&from.join("fifo"), FileType::Fifo, Mode::RUSR).unwrap();
+        create_fifo_or_socket(&from.join("socket"), FileType::Socket, Mode::RUSR).unwrap();
+
+        copy_tree(&from, &to).unwrap();
+        remove_if_copied(&from, &to).unwrap();
+        let file_type = |name| to.join(name).metadata().unwrap().file_type();
+        assert!(file_type("fifo").is_fifo() && file_type("socket").is_socket());
+        fs::remove_dir_all(parent).unwrap();
+    }
 }
