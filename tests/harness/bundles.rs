@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use peer::Reason;
+use peer_runtime::resources::run_mark::{self, MarkedRun};
 use support::dumps::bundles;
 use support::suite::executable;
 use support::{Folder, Ran, command, run, says};
@@ -192,8 +193,12 @@ fn ten_runs_keep_their_bundles_and_other_directories_are_not_touched() {
     let folder = Folder::new();
     let dumps = folder.path("dumps");
     for day in 10..30 {
-        fs::create_dir_all(dumps.join(format!("2026-01-{day}T00.00.00Z-7"))).unwrap();
+        let run = dumps.join(format!("2026-01-{day}T00.00.00Z-7"));
+        fs::create_dir_all(&run).unwrap();
+        run_mark::hold(&run, u32::MAX);
+        run_mark::release(&run);
     }
+    fs::create_dir(dumps.join("2026-01-01T00.00.00Z-7")).unwrap();
     fs::create_dir(dumps.join("2025")).unwrap();
     case(
         executable("suite_main"),
@@ -202,8 +207,15 @@ fn ten_runs_keep_their_bundles_and_other_directories_are_not_touched() {
     )
     .failed();
     let left = entries(&dumps);
-    assert_eq!(left.len(), 11, "{left:?}");
-    assert_eq!(left[..2], ["2025", "2026-01-21T00.00.00Z-7"]);
+    assert_eq!(left.len(), 12, "{left:?}");
+    assert_eq!(
+        left[..3],
+        ["2025", "2026-01-01T00.00.00Z-7", "2026-01-21T00.00.00Z-7"]
+    );
+
+    // The new run has left a mark by which a later one can remove its directory.
+    let new_run = MarkedRun::read(&dumps.join(&left[11])).unwrap();
+    assert!(new_run.is_abandoned());
 }
 
 #[test]

@@ -11,6 +11,7 @@
 //! | a nextest archive | `target/peer-dumps` of the remapped workspace, or `peer-dumps` in `CARGO_TARGET_DIR` |
 //! | a test executable that was copied elsewhere | none, and the report says so |
 
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::SystemTime;
@@ -23,6 +24,7 @@ use peer_runtime::os::secure_dir;
 use peer_runtime::process::client;
 use peer_runtime::resources::qualified_pid::QualifiedPid;
 use peer_runtime::resources::retention;
+use peer_runtime::resources::run_mark::{self, MarkedRun};
 
 use crate::context::target_paths;
 
@@ -33,13 +35,21 @@ pub(super) const COPIED_BYTES_FILE: &str = "copied-bytes.txt";
 /// relative path is resolved in cargo's target directory. An empty value or `off` disables bundles.
 pub(super) const DUMP_DIR_VARIABLE: &str = "PEER_DUMP_DIR";
 
+/// This many bytes of its start are enough to recognize an index or a journal.
+const HEAD_BYTES: u64 = 512;
+
 /// The name of the directory of this run.
 pub(super) static NAME: LazyLock<String> = LazyLock::new(|| {
-    let runner = client::runner_pid().unwrap_or_else(std::process::id);
+    let runner = runner_pid();
     let started = humantime::format_rfc3339_seconds(start_time(runner));
     // GitHub does not allow colons in the file names of an artifact.
     format!("{started}-{}", QualifiedPid::new(runner)).replace(':', ".")
 });
+
+/// The process whose exit ends this run.
+pub(super) fn runner_pid() -> u32 {
+    client::runner_pid().unwrap_or_else(std::process::id)
+}
 
 /// Whether bundles are written, which is the default. [`DUMP_DIR_VARIABLE`] can turn them off.
 pub(crate) fn is_enabled() -> bool {
@@ -52,21 +62,24 @@ pub(super) fn parent() -> Option<PathBuf> {
     target_paths::resolve(DUMP_DIR_VARIABLE, "peer-dumps")
 }
 
-/// Removes a run directory that has no bundle, but only hidden files and [`COPIED_BYTES_FILE`].
+/// Removes the directory of this run if it has nothing but its mark and [`COPIED_BYTES_FILE`].
+///
+/// Proof of ownership: this run has created the directory and those two files.
 pub(super) fn remove_if_empty(run: &Path) {
-    let entries: Vec<_> = fs::read_dir(run).into_iter().flatten().flatten().collect();
-    let is_bookkeeping = |entry: &fs::DirEntry| {
-        let name = entry.file_name();
-        let is_hidden = name.as_encoded_bytes().starts_with(b".");
-        (is_hidden || name == COPIED_BYTES_FILE) && entry.path().is_file()
-    };
+    let bookkeeping = [run_mark::FILE_NAME, COPIED_BYTES_FILE];
+    let mut entries = fs::read_dir(run).into_iter().flatten().flatten();
+    if !entries.all(|entry| bookkeeping.iter().any(|name| entry.file_name() == *name)) {
+        return;
+    }
 
-    if entries.iter().all(is_bookkeeping) {
-        // Ignore errors: if another test process is writing a bundle just now, the directory stays.
-        for entry in &entries {
-            let _ = fs::remove_file(entry.path());
-        }
-        let _ = fs::remove_dir(run);
+    run_mark::release(run);
+    for name in bookkeeping {
+        // The file may be missing.
+        let _ = fs::remove_file(run.join(name));
+    }
+    if fs::remove_dir(run).is_err() {
+        // Another test process has begun to write a bundle, so the directory needs its mark again.
+        run_mark::hold(run, runner_pid());
     }
 }
 
@@ -90,11 +103,12 @@ pub(super) fn create() -> io::Result<PathBuf> {
     match created {
         // Accept an existing directory if this user owns it. Do not check its permissions, because
         // some file systems do not report the permissions that were set.
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && secure_dir::is_own(&run) => {
-            Ok(run)
-        }
-        created => created.map(|()| run),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && secure_dir::is_own(&run) => {}
+        created => created?,
     }
+
+    run_mark::hold(&run, runner_pid());
+    Ok(run)
 }
 
 /// Writes a file of this process that belongs to no bundle into the directory of the run.
@@ -133,28 +147,85 @@ pub(super) fn create_unique_dir(parent: &Path, name: &str) -> io::Result<PathBuf
     }
 }
 
+/// The directory of an earlier run.
+struct EarlierRun {
+    path: PathBuf,
+    started: SystemTime,
+    is_abandoned: bool,
+}
+
+impl EarlierRun {
+    /// Returns `None` unless `peer` has made the directory, for this user and under this name.
+    fn read(path: PathBuf) -> Option<Self> {
+        let name = path.file_name()?.to_str()?;
+        let started = parse_start_time(name)?;
+
+        let is_abandoned = if path.join(run_mark::FILE_NAME).exists() {
+            MarkedRun::read(&path)?.is_abandoned()
+        } else if secure_dir::is_own(&path) && has_index_of_run(&path, started) {
+            // Earlier releases have written no mark.
+            has_runner_ended(name)
+        } else {
+            return None;
+        };
+        Some(Self {
+            path,
+            started,
+            is_abandoned,
+        })
+    }
+
+    fn last_changed(&self) -> SystemTime {
+        fs::metadata(self.path.join(page::FILE_NAME))
+            .and_then(|index| index.modified())
+            .unwrap_or(self.started)
+    }
+}
+
+/// Whether `directory` has the index that `peer` writes for a run with this start time.
+fn has_index_of_run(directory: &Path, started: SystemTime) -> bool {
+    let started = humantime::format_rfc3339_seconds(started);
+    let title = format!("<title>Test run {started}</title>");
+    read_head(&directory.join(page::FILE_NAME)).is_some_and(|head| head.contains(&title))
+}
+
+/// Returns the beginning of a regular file. Follows no link.
+pub(super) fn read_head(path: &Path) -> Option<String> {
+    if !path.symlink_metadata().ok()?.is_file() {
+        return None;
+    }
+
+    let mut head = Vec::new();
+    let file = fs::File::open(path).ok()?;
+    file.take(HEAD_BYTES).read_to_end(&mut head).ok()?;
+    Some(String::from_utf8_lossy(&head).into_owned())
+}
+
+/// Whether `name` is the name of a run whose runner is known to be gone.
+pub(super) fn has_runner_ended(name: &str) -> bool {
+    let runner = name.rsplit('-').next().and_then(QualifiedPid::parse);
+    parse_start_time(name).is_some() && runner.is_some_and(QualifiedPid::has_ended)
+}
+
+/// Removes the directories of the runs that [`retention::expired_runs`] selects.
+///
+/// Proof of ownership: the directory belongs to this user, is no link, and has the name of a run
+/// and a mark with that name. No process holds the lock of the mark, and the runner has ended, if
+/// it can be seen. Without a mark, the index must name the run, and the runner must be seen to have
+/// ended.
 fn remove_old_runs(parent: &Path) -> io::Result<()> {
     let mut runs = Vec::new();
     for entry in fs::read_dir(parent)? {
-        let name = entry?.file_name();
-        if let Some(name) = name.to_str()
-            && let Some(started) = parse_start_time(name)
-        {
-            runs.push((started, name.to_owned()));
-        }
+        runs.extend(EarlierRun::read(entry?.path()));
     }
     // `expired_runs` needs the oldest run first.
-    sort::by_key(&mut runs, Clone::clone);
+    sort::by_key(&mut runs, |run| (run.started, run.path.clone()));
 
-    // Keep a run whose index has changed recently: a long run may still be adding bundles.
-    let last_changed = |(started, name): &(SystemTime, String)| {
-        fs::metadata(parent.join(name).join(page::FILE_NAME))
-            .and_then(|index| index.modified())
-            .unwrap_or(*started)
-    };
-    for (_started, name) in retention::expired_runs(&runs, last_changed) {
-        // Ignore errors: another run may be removing the same directory.
-        let _ = fs::remove_dir_all(parent.join(name));
+    for run in retention::expired_runs(&runs, EarlierRun::last_changed) {
+        if run.is_abandoned {
+            // Ignore errors: another run may be removing the same directory.
+            let _ = fs::remove_dir_all(&run.path);
+        }
     }
     Ok(())
 }
@@ -172,6 +243,8 @@ pub(super) fn parse_start_time(name: &str) -> Option<SystemTime> {
 
 #[cfg(test)]
 mod tests {
+    use peer_base::text::unique_name::random_name;
+
     use super::*;
 
     #[test]
@@ -197,5 +270,75 @@ mod tests {
     fn the_start_of_a_process_is_known() {
         let age = start_time(std::process::id()).elapsed().unwrap_or_default();
         assert!(age.as_secs() < 24 * 60 * 60, "{age:?}");
+    }
+
+    #[test]
+    fn an_old_run_is_removed_only_with_a_proof() {
+        let parent = std::env::temp_dir().join(random_name("peer-dumps"));
+        let no_process = QualifiedPid::new(u32::MAX).to_string();
+        let create = |day: u32, runner: &str| {
+            let path = parent.join(format!("2020-01-{day:02}T00.00.00Z-{runner}"));
+            fs::create_dir_all(&path).unwrap();
+            path
+        };
+        let create_marked = |day: u32, runner_pid: u32| {
+            let path = create(day, &no_process);
+            run_mark::hold(&path, runner_pid);
+            run_mark::release(&path);
+            path
+        };
+        let create_with_index = |day: u32, runner: &str, day_in_index: u32| {
+            let path = create(day, runner);
+            let started = format!("2020-01-{day_in_index:02}T00:00:00Z");
+            let index = path.join(page::FILE_NAME);
+            fs::write(&index, page::render_run_index_start(&started)).unwrap();
+            let index = fs::File::open(index).unwrap();
+            index.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+            path
+        };
+
+        let expired = [
+            create_marked(1, u32::MAX),
+            create_with_index(2, &no_process, 2),
+        ];
+        let newest: Vec<_> = (20..29).map(|day| create_marked(day, u32::MAX)).collect();
+        let locked = create_marked(3, u32::MAX);
+        run_mark::hold(&locked, u32::MAX);
+        let link = create_marked(4, u32::MAX);
+        let saved = create(4, "saved").join(link.file_name().unwrap());
+        fs::rename(&link, &saved).unwrap();
+        std::os::unix::fs::symlink(saved, &link).unwrap();
+        let bystanders = [
+            locked,
+            link,
+            create(5, &no_process),
+            create(30, &no_process),
+            create_marked(6, std::process::id()),
+            create_with_index(7, &no_process, 2),
+            create_with_index(8, &QualifiedPid::new(std::process::id()).to_string(), 8),
+            // No pid namespace has the id 1.
+            create_with_index(9, "4194305_00000001", 9),
+        ];
+
+        remove_old_runs(&parent).unwrap();
+        for path in expired {
+            assert!(!path.exists(), "{path:?}");
+        }
+        for path in bystanders.iter().chain(&newest) {
+            assert!(path.exists(), "{path:?}");
+        }
+        fs::remove_dir_all(parent).unwrap();
+    }
+
+    #[test]
+    fn a_hidden_file_of_the_user_keeps_a_run_directory() {
+        let run = create_unique_dir(&std::env::temp_dir(), &random_name("peer-run")).unwrap();
+        run_mark::hold(&run, std::process::id());
+        fs::write(run.join(".notes"), "mine").unwrap();
+
+        remove_if_empty(&run);
+        fs::remove_file(run.join(".notes")).unwrap();
+        remove_if_empty(&run);
+        assert!(!run.exists());
     }
 }

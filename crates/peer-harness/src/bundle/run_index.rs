@@ -15,11 +15,16 @@ use std::time::{Duration, SystemTime};
 use peer_base::util::timeouts::MIN_BUNDLE_RETENTION;
 use peer_report::page::{self, escape_html};
 use peer_runtime::os::secure_dir;
-use peer_runtime::resources;
+use peer_runtime::resources::{self, run_mark};
 use peer_runtime::util::locked_file::LockedFile;
 use rustix::fs::{FlockOperation, flock};
 
 use super::run_directory;
+
+/// The name of the journal, in a directory that has the name of its run.
+const JOURNAL_FILE: &str = "rows.html";
+/// The beginning of each row.
+const ROW_START: &str = "<tr data-verdict=";
 
 /// The result of one attempt.
 pub(crate) struct IndexEntry<'a> {
@@ -56,6 +61,7 @@ pub(crate) fn append_entry(entry: &IndexEntry<'_>) -> io::Result<()> {
         return journal.file.write_all(render_row(entry, &run).as_bytes());
     }
 
+    run_mark::hold(&run, run_directory::runner_pid());
     let mut index = File::options()
         .append(true)
         .create(true)
@@ -85,29 +91,41 @@ fn lock_journal() -> io::Result<LockedFile> {
         .join(format!("peer-runs-{}", rustix::process::geteuid().as_raw()));
     secure_dir::create_or_open(&folder)?;
 
-    let path = folder.join(&*run_directory::NAME);
-    if !path.exists() {
+    let directory = folder.join(&*run_directory::NAME);
+    if !directory.exists() {
         remove_old_journals(&folder)?;
+        secure_dir::create_or_open(&directory)?;
     }
+    run_mark::hold(&directory, run_directory::runner_pid());
 
     let file = File::options()
         .read(true)
         .append(true)
         .create(true)
-        .open(path)?;
+        .open(directory.join(JOURNAL_FILE))?;
     flock(&file, FlockOperation::LockExclusive)?;
     Ok(LockedFile { file })
 }
 
+/// Removes the journals of the runs that have ended.
+///
+/// Proof of ownership: that of [`run_mark::remove_abandoned`]. A journal of an earlier release is a
+/// file without a mark. It must begin with a row, and have the name of a run that is seen to have
+/// ended.
 fn remove_old_journals(folder: &Path) -> io::Result<()> {
-    for journal in fs::read_dir(folder)?.flatten() {
-        if let Ok(modified) = journal.metadata().and_then(|metadata| metadata.modified())
-            && modified
-                .elapsed()
-                .is_ok_and(|age| age > MIN_BUNDLE_RETENTION)
+    run_mark::remove_abandoned(folder, MIN_BUNDLE_RETENTION);
+
+    for entry in fs::read_dir(folder)?.flatten() {
+        if entry.file_type().is_ok_and(|kind| kind.is_file())
+            && entry
+                .file_name()
+                .to_str()
+                .is_some_and(run_directory::has_runner_ended)
+            && run_directory::read_head(&entry.path())
+                .is_some_and(|head| head.starts_with(ROW_START))
         {
             // Ignore errors: another run may be removing the same file.
-            let _ = fs::remove_file(journal.path());
+            let _ = fs::remove_file(entry.path());
         }
     }
     Ok(())
@@ -144,9 +162,58 @@ fn render_row(entry: &IndexEntry<'_>, run: &Path) -> String {
     let took = entry.took.as_secs_f64();
     let ended = humantime::format_rfc3339_millis(SystemTime::now());
     format!(
-        "<tr data-verdict=\"{verdict}\" data-retry=\"{is_retry}\" data-ended=\"{ended}\" \
+        "{ROW_START}\"{verdict}\" data-retry=\"{is_retry}\" data-ended=\"{ended}\" \
          data-cause=\"{cause}\"><td>{verdict}<td><a{link}>{name}</a> \
          <small>{attempt}{campaign}</small><pre>{headline}</pre><pre>{fact}</pre>\
          <td>{executable}<td>{took:.3} s\n"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use peer_base::text::unique_name::random_name;
+    use peer_runtime::resources::qualified_pid::QualifiedPid;
+
+    use super::*;
+
+    #[test]
+    fn only_the_journals_of_ended_runs_are_removed() {
+        let folder = std::env::temp_dir().join(random_name("peer-journals"));
+        let name = |day: u32, pid| format!("2020-01-0{day}T00.00.00Z-{}", QualifiedPid::new(pid));
+        let make_old = |path: &Path| {
+            let file = File::open(path).unwrap();
+            file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        };
+        let create_marked = |day: u32, runner_pid: u32| {
+            let directory = folder.join(name(day, runner_pid));
+            fs::create_dir_all(&directory).unwrap();
+            run_mark::hold(&directory, runner_pid);
+            run_mark::release(&directory);
+            make_old(&directory.join(run_mark::FILE_NAME));
+            make_old(&directory);
+            directory
+        };
+        let create_file = |name: &str, text: &str| {
+            let path = folder.join(name);
+            fs::write(&path, text).unwrap();
+            make_old(&path);
+            path
+        };
+
+        let ended = [
+            create_marked(1, u32::MAX),
+            create_file(&name(2, u32::MAX), ROW_START),
+        ];
+        let bystanders = [
+            create_marked(3, std::process::id()),
+            create_file(&name(4, std::process::id()), ROW_START),
+            create_file(&name(5, u32::MAX), "mine"),
+            create_file("latest", ROW_START),
+        ];
+
+        remove_old_journals(&folder).unwrap();
+        assert_eq!(ended.map(|path| path.exists()), [false; 2]);
+        assert_eq!(bystanders.map(|path| path.exists()), [true; 4]);
+        fs::remove_dir_all(folder).unwrap();
+    }
 }

@@ -64,6 +64,8 @@ impl Bundle<'_> {
 
     /// Removes the bundle that contains `page`. Also removes the executable's directory and the run
     /// directory if they are then empty.
+    ///
+    /// Proof of ownership: this process has created the directory of the bundle.
     pub(crate) fn remove(page: &Path) {
         let mut directories = page.ancestors().skip(1);
         // Ignore errors: leftovers are removed later, together with the run directory.

@@ -129,6 +129,9 @@ impl Terminal {
     }
 }
 
+/// Creates or truncates the file of a report.
+///
+/// Proof of ownership: none is needed, because the user has named the file as the output.
 fn create_with_parents(path: &Path) -> io::Result<File> {
     if let Some(directory) = path.parent() {
         std::fs::create_dir_all(directory)?;

@@ -4,6 +4,7 @@
 mod client;
 pub(crate) mod files;
 pub(crate) mod roster;
+mod stale_files;
 pub(crate) mod used_fixtures;
 pub(crate) mod wire;
 

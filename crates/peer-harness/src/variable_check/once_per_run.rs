@@ -2,6 +2,7 @@
 //!
 //! The line about an unused variable describes only the first test process that ends.
 
+use std::path::Path;
 use std::{fs, io};
 
 use peer_runtime::process::run_identity::RunIdentity;
@@ -30,10 +31,48 @@ pub(super) fn try_claim(key: &str) -> bool {
         return error.kind() != io::ErrorKind::AlreadyExists;
     }
 
-    // The claim has succeeded. Also remove the markers of the runs that have ended.
-    for file in RunIdentity::stale_files(&directory, MARKER_FILE_PREFIX) {
-        // Ignore errors: another process may be removing the same files.
-        let _ = fs::remove_file(file);
-    }
+    remove_stale_markers(&directory);
     true
+}
+
+/// Removes the markers of the runs that have ended.
+///
+/// Proof of ownership: the file is empty, is in this user's private directory, and has the full
+/// name of a marker. The run in that name is seen to have ended.
+fn remove_stale_markers(directory: &Path) {
+    for file in RunIdentity::stale_files(directory, MARKER_FILE_PREFIX) {
+        if file
+            .metadata()
+            .is_ok_and(|metadata| metadata.is_file() && metadata.len() == 0)
+        {
+            // Ignore errors: another process may be removing the same files.
+            let _ = fs::remove_file(file);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use peer_base::text::unique_name::random_name;
+
+    use super::*;
+
+    #[test]
+    fn a_file_with_contents_is_no_marker() {
+        let directory = std::env::temp_dir().join(random_name("peer-markers"));
+        fs::create_dir(&directory).unwrap();
+        let ended_run = RunIdentity {
+            leader_pid: u32::MAX,
+            id: String::new(),
+        };
+        let files = ["", "mine"].map(|text| {
+            let file = directory.join(ended_run.file_name(MARKER_FILE_PREFIX, text));
+            fs::write(&file, text).unwrap();
+            file
+        });
+
+        remove_stale_markers(&directory);
+        assert_eq!(files.map(|file| file.exists()), [false, true]);
+        fs::remove_dir_all(directory).unwrap();
+    }
 }

@@ -4,7 +4,8 @@
 //! and is in the set if either of them holds it. Inserting it overwrites both.
 //!
 //! So there is no lock, no header and nothing to repair. A damaged slot, or one that another shape
-//! has taken, matches nothing, and the next passing test writes it again.
+//! has taken, matches nothing, and the next passing test writes it again. Only the last slot must
+//! be intact, because it shows that the file is a table.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -26,13 +27,34 @@ impl ShapeTable {
     }
 
     /// Opens the table for [`Self::insert`], and creates it if it is missing.
+    ///
+    /// Proof of ownership: the file is empty, or ends with a slot that holds a shape of that slot.
+    /// Any other file is refused.
     pub(super) fn create(path: &Path) -> io::Result<Self> {
         if let Some(parent) = path.parent() {
             std::fs::create_dir_all(parent)?;
         }
         let mut options = nonblocking();
-        options.write(true).create(true).truncate(false);
-        options.open(path).map(Self)
+        options.read(true).write(true).create(true).truncate(false);
+        let table = Self(options.open(path)?);
+
+        if !table.is_table()? {
+            return Err(io::ErrorKind::InvalidData.into());
+        }
+        Ok(table)
+    }
+
+    /// Only an insertion makes a table longer, so its last slot is never empty.
+    fn is_table(&self) -> io::Result<bool> {
+        let length = self.0.metadata()?.len();
+        let Some(last_offset) = length.checked_sub(SLOT_BYTES as u64) else {
+            return Ok(length == 0);
+        };
+
+        let mut slot = [0; SLOT_BYTES];
+        self.0.read_exact_at(&mut slot, last_offset)?;
+        let shape = MessageShape(u64::from_le_bytes(slot));
+        Ok(slot_offsets(shape).contains(&last_offset))
     }
 
     pub(super) fn insert(&self, shape: MessageShape) -> io::Result<()> {
@@ -108,11 +130,29 @@ mod tests {
     #[test]
     fn a_damaged_table_knows_nothing_until_it_is_written_again() {
         let path = &new_path();
-        for damage in [Vec::new(), b"cut".to_vec(), vec![0xff; 1 << 20]] {
+        // The last slot of a full table may hold the shape that has all bits set.
+        for damage in [Vec::new(), vec![0xff; 512 << 10]] {
             std::fs::write(path, damage).unwrap();
             assert_eq!(count_known(path, 0..50), 0);
             insert_all(path, 0..50);
             assert_eq!(count_known(path, 0..50), 50);
+        }
+        std::fs::remove_file(path).unwrap();
+    }
+
+    #[test]
+    fn a_file_that_is_no_table_is_not_written() {
+        let path = &new_path();
+        for content in [
+            b"cut".to_vec(),
+            b"my own messages\n".to_vec(),
+            vec![0; 4096],
+            vec![0xff; 1 << 20],
+        ] {
+            std::fs::write(path, &content).unwrap();
+            assert!(ShapeTable::create(path).is_err());
+            assert_eq!(count_known(path, 0..50), 0);
+            assert_eq!(std::fs::read(path).unwrap(), content);
         }
         std::fs::remove_file(path).unwrap();
     }

@@ -181,6 +181,8 @@ impl JUnitReporter {
     }
 
     /// Writes the report. A regular file is replaced atomically.
+    ///
+    /// Proof of ownership: none is needed, because the user has named the file as the output.
     fn write(&self, suite: TestSuite) -> io::Result<()> {
         let mut report = Report::new(suite.name.clone());
         report.add_test_suite(suite);

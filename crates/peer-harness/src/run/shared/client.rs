@@ -7,7 +7,6 @@
 //! A *fixture process* runs one `shared` init hook or one shared function for all tests of a run,
 //! and owns its servers. The *leader* of a run is the process whose exit ends it, such as nextest.
 
-use std::fs::File;
 use std::io;
 use std::net::Shutdown;
 use std::os::fd::{AsFd, OwnedFd};
@@ -25,6 +24,7 @@ use peer_runtime::process::client;
 use peer_runtime::process::run_identity::RunIdentity;
 use peer_runtime::resources::user_dir;
 use peer_runtime::scope::Scope;
+use peer_runtime::util::locked_file::open_for_locking;
 use rustix::fs::{FlockOperation, flock};
 use serde::de::DeserializeOwned;
 
@@ -32,7 +32,7 @@ use super::wire::{
     self, CheckReply, CloseReply, CloseRequest, FixtureAddress, FixtureRequest, FixtureResources,
     OpenReply,
 };
-use super::{files, roster};
+use super::{roster, stale_files};
 use crate::outcome::FixtureEvidence;
 use crate::run::cancel::CancelToken;
 
@@ -278,13 +278,13 @@ fn connect_or_spawn(
         RunIdentity::whole_invocation()
     };
 
-    let lock = File::create(directory.join("fixtures"))?;
+    let lock = open_for_locking(&directory.join("fixtures"))?;
     rustix::io::retry_on_intr(|| flock(&lock, FlockOperation::LockExclusive))?;
     // Another process may have started the fixture process before this one got the lock.
     let connected = match UnixStream::connect(&address.socket) {
         Ok(stream) => Ok((stream, None)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            files::remove_stale(&directory);
+            stale_files::remove(&directory);
             bind_and_spawn(address, subject, run).map(|(stream, child)| (stream, Some(child)))
         }
         Err(error) => Err(error),

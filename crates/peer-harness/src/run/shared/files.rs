@@ -4,12 +4,11 @@
 //! A *fixture process* runs one `shared` init hook or one shared function for all tests of a run.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::{fs, io};
 
 use peer_base::util::name;
-use peer_runtime::process::run_identity::RunIdentity;
+use peer_runtime::process::run_identity::{OPENED_EXTENSION, RunIdentity};
 use peer_runtime::resources::user_dir;
 
 use super::wire::{self, HookFailure};
@@ -17,9 +16,12 @@ use crate::context::runner;
 use crate::declare::{EncodedArguments, SharedFunction};
 
 /// The beginning of the names of the files. The pid of the run follows it.
-const PREFIX: &str = "fixture-";
+pub(super) const PREFIX: &str = "fixture-";
 
 /// Returns a path that every process of `run` derives from the same `key`.
+///
+/// Proof of ownership: the name has a hash of the run's unique id, so the processes of the run may
+/// replace and remove the file.
 fn path_in_run(run: &RunIdentity, key: impl Hash) -> PathBuf {
     user_dir::path_for_sockets().join(run.file_name(PREFIX, key))
 }
@@ -74,7 +76,7 @@ pub(crate) fn hook_socket(hook_path: &str) -> PathBuf {
 /// Records that this init hook has a fixture process. Returns whether that is its first one in
 /// this run.
 pub(crate) fn try_mark_first_process(hook_path: &str) -> bool {
-    fs::File::create_new(hook_socket(hook_path).with_extension("opened")).is_ok()
+    fs::File::create_new(hook_socket(hook_path).with_extension(OPENED_EXTENSION)).is_ok()
 }
 
 /// Keeps the failures that `test` reports for a fixture. Its retry would otherwise pass, and the
@@ -96,20 +98,4 @@ pub(crate) fn kept_failures(hook_path: &str, test: &str) -> Option<Vec<HookFailu
         let _ = fs::remove_file(path);
     }
     wire::decode(&bytes).ok()
-}
-
-/// Removes the files of runs that have ended. Until then, the socket of a killed fixture process
-/// tells the run's tests of the loss.
-pub(super) fn remove_stale(directory: &Path) {
-    for path in RunIdentity::stale_files(directory, PREFIX) {
-        // For a regular file, the error of `connect` differs between Linux and macOS.
-        if path.is_file() || has_no_listener(&path) {
-            // A file that cannot be removed does no harm.
-            let _ = fs::remove_file(path);
-        }
-    }
-}
-
-fn has_no_listener(socket: &Path) -> bool {
-    UnixStream::connect(socket).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
 }

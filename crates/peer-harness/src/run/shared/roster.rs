@@ -146,6 +146,11 @@ fn append(mut file: &File, stage: RosterStage) {
     let _ = file.write_all(line.as_bytes());
 }
 
+/// Whether each line of `text` is an entry of a roster.
+pub(super) fn is_roster(text: &str) -> bool {
+    text.lines().all(|line| RosterEntry::parse(line).is_some())
+}
+
 /// Returns the last entry of each process, newest first.
 fn read_entries() -> Vec<RosterEntry> {
     let mut text = String::new();

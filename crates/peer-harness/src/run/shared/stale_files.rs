@@ -1,0 +1,81 @@
+//! Removes the files that the fixture processes of earlier runs have left.
+//!
+//! A *fixture process* runs one `shared` init hook or one shared function for all tests of a run.
+
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::{fs, io};
+
+use peer_runtime::process::run_identity::RunIdentity;
+
+use super::files::PREFIX;
+use super::roster;
+use super::wire::{self, HookFailure};
+
+/// Removes the files of runs that have ended. Until then, the socket of a killed fixture process
+/// tells the run's tests of the loss.
+///
+/// Proof of ownership: the file is in this user's private directory, and has the full name of a
+/// file of a run that is seen to have ended. It is a socket without a listener, or has contents
+/// that `peer` writes.
+pub(super) fn remove(directory: &Path) {
+    for path in RunIdentity::stale_files(directory, PREFIX) {
+        // For a regular file, the error of `connect` differs between Linux and macOS.
+        let is_ours = if path.is_file() {
+            fs::read(&path).is_ok_and(|bytes| is_content_of_run_file(&bytes))
+        } else {
+            has_no_listener(&path)
+        };
+        if is_ours {
+            // A file that cannot be removed does no harm.
+            let _ = fs::remove_file(path);
+        }
+    }
+}
+
+/// Whether `bytes` are those of the empty mark of a hook, of a roster, or of kept failures.
+fn is_content_of_run_file(bytes: &[u8]) -> bool {
+    bytes.is_empty()
+        || str::from_utf8(bytes).is_ok_and(roster::is_roster)
+        || wire::is_encoding_of::<Vec<HookFailure>>(bytes)
+}
+
+fn has_no_listener(socket: &Path) -> bool {
+    UnixStream::connect(socket).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::net::UnixListener;
+
+    use peer_base::text::unique_name::random_name;
+
+    use super::*;
+
+    #[test]
+    fn only_recognized_files_of_ended_runs_are_removed() {
+        // The path of a socket must be short, so `TMPDIR` is not used.
+        let directory = Path::new("/tmp").join(random_name("peer-fixtures"));
+        fs::create_dir(&directory).unwrap();
+        let ended_run = RunIdentity {
+            leader_pid: u32::MAX,
+            id: String::new(),
+        };
+        let create = |content: &[u8]| {
+            let path = directory.join(ended_run.file_name(PREFIX, content));
+            fs::write(&path, content).unwrap();
+            path
+        };
+
+        let failures = wire::encode(&Vec::<HookFailure>::new()).unwrap();
+        let ours = [create(b""), create(b"4711 1234 0\n"), create(&failures)];
+        let socket = directory.join(ended_run.file_name(PREFIX, "socket"));
+        let _listener = UnixListener::bind(&socket).unwrap();
+        let bystanders = [socket, create(b"my notes\n")];
+
+        remove(&directory);
+        assert_eq!(ours.map(|path| path.exists()), [false; 3]);
+        assert_eq!(bystanders.map(|path| path.exists()), [true; 2]);
+        fs::remove_dir_all(directory).unwrap();
+    }
+}
