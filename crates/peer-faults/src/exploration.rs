@@ -17,6 +17,7 @@ mod acks;
 mod builder;
 mod checker;
 mod coverage;
+mod failed_state;
 mod failure;
 mod plan;
 mod recording;

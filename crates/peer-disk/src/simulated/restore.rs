@@ -67,6 +67,9 @@ struct Restorer<'a> {
 }
 
 /// Makes the real directory equal to the image, and returns what that has undone.
+///
+/// Proof of ownership: each entry is in the directory that `peer` has created for the peer. No link
+/// is followed, a mount point is refused, and a file with a name elsewhere is not written.
 pub(super) fn restore(image: &Image) -> io::Result<PowerLoss> {
     let current = live_tree::walk(&image.names.root_path)?;
     let durable = image.names.tree();

@@ -22,22 +22,18 @@ use peer_base::util::io_thread;
 use peer_base::util::timeouts::{self, Deadline};
 use peer_disk::crash::{DiskState, Loss, Recipe, Recording, Snapshot};
 use peer_node::diag::error::{DetailedKind, Error};
-use peer_runtime::resources;
 use peer_runtime::scope::ReplayAttachment;
 use peer_runtime::state::handle::OwningScope;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
 
 use super::checker::{CheckResult, Checker, LocalBoxFuture, write_state};
 use super::coverage::Coverage;
-use super::failure::{
-    RecoveryFailure, describe_state, exploration_error, io_error, unused_state_error,
-};
+use super::failed_state;
+use super::failure::{RecoveryFailure, describe_state, exploration_error, unused_state_error};
 use super::plan::StatePlan;
 use super::saved::{self, SavedState};
 use super::shrink::shrink;
 
-/// The directory in which the test keeps the files of the failing state.
-const FAILED_STATE_DIRECTORY: &str = "crash-state";
 /// Shrinking may take half of the budget in addition to it, and at least this long.
 const MIN_TIME_FOR_SHRINKING: Duration = Duration::from_secs(10);
 
@@ -319,10 +315,7 @@ impl Search<'_> {
     /// Leaves the files of a state in the test's directory, as they are before any recovery.
     async fn keep_files(&self, disk: DiskState) -> Result<(), Error> {
         let test = &self.checker.test;
-        let earlier = test.make_dir(FAILED_STATE_DIRECTORY)?;
-        resources::remove(&earlier).map_err(io_error("remove an earlier crash state"))?;
-
-        let directory = test.make_dir(FAILED_STATE_DIRECTORY)?;
+        let directory = failed_state::prepare_directory(|name| test.make_dir(name))?;
         write_state(test, disk, directory).await
     }
 

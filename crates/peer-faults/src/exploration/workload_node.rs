@@ -113,7 +113,11 @@ impl HiddenDirectory {
     }
 
     fn explain(&self, error: &io::Error, hidden_path: &Path) -> io::Error {
-        let cause = if error.kind() == io::ErrorKind::DirectoryNotEmpty {
+        let is_occupied = matches!(
+            error.kind(),
+            io::ErrorKind::DirectoryNotEmpty | io::ErrorKind::NotADirectory
+        );
+        let cause = if is_occupied {
             format!(
                 "a check has written into {:?}, but must use `state.directory()`",
                 self.original_path
@@ -137,11 +141,34 @@ impl Drop for HiddenDirectory {
 /// Frees the original path of the hidden directory. That path may be a link to a state, or an empty
 /// directory that `Peer::priv_dir` has made. A directory with files is an error: it may be the
 /// original one, which is back in its place.
+///
+/// Proof of ownership: the exploration has taken this path from its node. Only a link or an empty
+/// directory is removed, and neither has any data.
 fn vacate(path: &Path) -> io::Result<()> {
     match path.symlink_metadata() {
-        Ok(metadata) if metadata.is_dir() => fs::remove_dir(path),
-        Ok(_) => fs::remove_file(path),
+        Ok(metadata) if metadata.is_symlink() => fs::remove_file(path),
+        Ok(_) => fs::remove_dir(path),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_link_or_an_empty_directory_is_vacated() {
+        let parent = std::env::temp_dir().join(random_name("peer-vacate"));
+        fs::create_dir_all(parent.join("empty")).unwrap();
+        fs::create_dir(parent.join("full")).unwrap();
+        fs::write(parent.join("full/file"), "mine").unwrap();
+        symlink("full", parent.join("link")).unwrap();
+
+        let names = ["link", "empty", "full", "full/file"];
+        let are_vacated = names.map(|name| vacate(&parent.join(name)).is_ok());
+        assert_eq!(are_vacated, [true, true, false, false]);
+        assert_eq!(names.map(|name| !parent.join(name).exists()), are_vacated);
+        fs::remove_dir_all(parent).unwrap();
     }
 }

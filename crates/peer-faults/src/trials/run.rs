@@ -161,6 +161,8 @@ impl FinishedRun {
 }
 
 /// Removes the directory of a run that is not reported.
+///
+/// Proof of ownership: a scope of this run has created the directory. No link is followed.
 pub(super) fn discard_outcome(outcome: AttemptOutcome, context: &AttemptContext<'_>) {
     let Some(directory) = &outcome.attempt.directory else {
         return;

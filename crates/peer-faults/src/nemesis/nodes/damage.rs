@@ -79,6 +79,9 @@ pub(crate) fn matches(pattern: &Pattern, path: &Path) -> bool {
 
 /// Damages one of the files that match `pattern`. The same seed and the same files give the same
 /// damage.
+///
+/// Proof of ownership: the file is in the node's directory, on the same file system, and has no
+/// other name. No link is followed.
 pub(super) fn inflict(
     directory: &Path,
     pattern: &Pattern,
