@@ -184,6 +184,19 @@ impl Url {
         }
     }
 
+    /// Adds a setting, such as `work_mem=7MB`, to the parameter `options`. That parameter replaces
+    /// `PGOPTIONS`, so the value of that variable is passed as `default_options`.
+    pub(super) fn with_setting(&self, setting: &str, default_options: &str) -> Self {
+        let mut url = self.clone();
+        let own_options = url
+            .query
+            .extract_if(.., |pair| pair.starts_with("options="))
+            .last();
+        let options = own_options.unwrap_or_else(|| format!("options={}", encode(default_options)));
+        url.query.push(options + &encode(&format!(" -c {setting}")));
+        url
+    }
+
     /// Translates the query for `psql`, which rejects the parameters of other clients.
     pub(super) fn for_libpq(&self) -> Self {
         Self {
@@ -316,6 +329,22 @@ mod tests {
                 .for_libpq()
                 .to_string(),
             expected
+        );
+    }
+
+    #[test]
+    fn a_setting_keeps_the_other_options() {
+        let query_with_setting = |url: &str| {
+            let url = Url::parse(url, &["postgres"]).unwrap();
+            url.with_setting("b=2", "-c default=0").query.join("&")
+        };
+        assert_eq!(
+            query_with_setting("postgres://db?options=-c%20a=1&sslmode=require"),
+            "sslmode=require&options=-c%20a=1%20-c%20b%3D2"
+        );
+        assert_eq!(
+            query_with_setting("postgres://db"),
+            "options=-c%20default%3D0%20-c%20b%3D2"
         );
     }
 

@@ -83,10 +83,11 @@ pub fn postgres() -> Postgres {
 /// | a test that has failed | by the next run of the same machine, user and target directory, or by any run after a week |
 /// | a killed test or run | by the next run |
 ///
-/// A later run drops only the databases that its own user has created, and that still have the name and the comment
-/// that `peer` gave them. So rename a database to keep it. It spares all databases of a run while
-/// one of them has a client, or while that run holds its advisory lock. A run that cannot reach
-/// the server for more than a second may therefore lose its databases to a run that can.
+/// A later run drops only the databases that its own user has created, and that still have the name
+/// and the comment that `peer` gave them. So rename a database to keep it. It spares all databases
+/// of a run while one of them has a client, or while that run holds its advisory lock. A run that
+/// cannot reach the server for more than a second may therefore lose its databases to a run that
+/// can.
 #[derive(Clone, Debug, Default)]
 #[must_use = "nothing starts until you call `database` or `start`"]
 pub struct Postgres {
@@ -140,9 +141,10 @@ impl Postgres {
     ///
     /// Several calls, and those of [`migrations`](Self::migrations), apply in their order. Together
     /// they may take ten minutes, which do not count for the `timetrap` of a test. A
-    /// [failure](MigrationTool) fails all tests that need them. If the first test is killed, another begins again on a
-    /// new database. The run's server logs nothing about a template, so return the tool's error.
-    /// After 10 s, which `PEER_TIMETRAP_FACTOR` multiplies, a note says where the tool waits.
+    /// [failure](MigrationTool) fails all tests that need them. If the first test is killed,
+    /// another begins again on a new database. The run's server logs nothing about a template, so
+    /// return the tool's error. After 10 s, which `PEER_TIMETRAP_FACTOR` multiplies, a note says
+    /// where the tool waits.
     ///
     /// All copies have the same results of `now()` and `random()`. So a row that a migration has
     /// stamped with the time is older in each later test.
@@ -173,8 +175,8 @@ impl Postgres {
     /// to the root of the package.
     ///
     /// The call keeps its place among the other calls of this method and of
-    /// [`migrate_with`](Self::migrate_with). So to test a data migration, load the old rows with it,
-    /// between the earlier migrations and the one under test.
+    /// [`migrate_with`](Self::migrate_with). So to test a data migration, load the old rows with
+    /// it, between the earlier migrations and the one under test.
     ///
     /// If a tool applies these files in production, use [`migrate_with`](Self::migrate_with). This
     /// method fills no table of versions, and has the following rules for every directory.
@@ -256,12 +258,13 @@ impl Postgres {
     ///
     /// # On an existing server
     /// If the role is missing, the user of `PEER_POSTGRES_URL` creates it, and so needs
-    /// `CREATEROLE`. The statement has the URL's password, which a server with `log_statement` logs.
-    /// The last run drops that role, unless it still owns a database or has a right elsewhere.
+    /// `CREATEROLE`. The statement has the URL's password, which a server with `log_statement`
+    /// logs. The next run that ends while no other is running drops that role, unless it still owns
+    /// an object or has a privilege on one.
     ///
     /// Any other role is neither changed nor dropped. It must accept the URL's password, and the
-    /// URL's user must be a member of it, or a superuser. Both hold if it is the URL's user itself.
-    /// A role that is a superuser or has `BYPASSRLS` is refused.
+    /// URL's user must inherit its rights, as a superuser or the role itself does. A role that is a
+    /// superuser or has `BYPASSRLS` is refused.
     pub fn owner(mut self, role: impl Into<String>) -> Self {
         self.owner = Some(role.into());
         self
@@ -319,7 +322,8 @@ impl Postgres {
     /// Adds files to the server's data directory, such as `pg_hba.conf`, `server.crt` and
     /// `server.key`. They keep their names, belong to the server's user, and have the mode 600.
     ///
-    /// A `pg_hba.conf` must admit `postgres`, and an [`owner`](Self::owner), over TCP without TLS, by the method `trust` or `md5`.
+    /// A `pg_hba.conf` must admit `postgres`, and an [`owner`](Self::owner), over TCP without TLS,
+    /// by the method `trust` or `md5`.
     pub fn files<I: IntoIterator<Item: Into<PathBuf>>>(mut self, files: I) -> Self {
         self.files.extend(files.into_iter().map(Into::into));
         self

@@ -38,6 +38,16 @@ pub(super) struct Entry {
     path: PathBuf,
 }
 
+/// Unlocks its file explicitly, because a child that is being spawned has a copy of the descriptor.
+struct EntryLock(File);
+
+impl Drop for EntryLock {
+    fn drop(&mut self) {
+        // Otherwise the lock ends with the last copy.
+        let _ = flock(&self.0, FlockOperation::Unlock);
+    }
+}
+
 impl Entry {
     /// Returns `None` if this user has no private directory for the cache.
     pub(super) fn open(key: u64) -> Option<Self> {
@@ -105,13 +115,13 @@ impl Entry {
     }
 
     /// Returns `None` if another run has the lock.
-    fn try_lock(&self) -> io::Result<Option<File>> {
+    fn try_lock(&self) -> io::Result<Option<EntryLock>> {
         let lock = File::options()
             .append(true)
             .create(true)
             .open(self.lock_path())?;
         let is_locked = flock(&lock, FlockOperation::NonBlockingLockExclusive).is_ok();
-        Ok(is_locked.then_some(lock))
+        Ok(is_locked.then(|| EntryLock(lock)))
     }
 
     fn lock_path(&self) -> PathBuf {
@@ -175,16 +185,19 @@ impl Entry {
         }
     }
 
+    fn is_unused(&self) -> io::Result<bool> {
+        let last_use = self.path.symlink_metadata()?.modified()?;
+        Ok(last_use.elapsed().is_ok_and(|age| age > UNUSED))
+    }
+
     /// Proof of ownership: the path has the name of an entry, is no link, and holds nothing but a
     /// manifest and the files whose checksums that lists. The age only selects among such entries.
     fn remove_if_unused(&self) -> io::Result<()> {
-        let found = self.path.symlink_metadata()?;
-        let is_unused = found.modified()?.elapsed().is_ok_and(|age| age > UNUSED);
-        if !is_unused {
+        if !self.is_unused()? {
             return Ok(());
         }
 
-        let is_entry = found.is_dir()
+        let is_entry = self.path.symlink_metadata()?.is_dir()
             && self.path.file_name().is_some_and(is_entry_name)
             && !self.has_other_files()
             && self.matches_manifest();
@@ -195,8 +208,12 @@ impl Entry {
         let Some(lock) = self.try_lock()? else {
             return Ok(());
         };
+        // Another run may have loaded the entry during the check of its manifest.
+        if !self.is_unused()? {
+            return Ok(());
+        }
         fs::remove_dir_all(&self.path)?;
-        if lock.metadata()?.len() == 0 {
+        if lock.0.metadata()?.len() == 0 {
             fs::remove_file(self.lock_path())?;
         }
         Ok(())

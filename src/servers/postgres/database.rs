@@ -1,8 +1,8 @@
 //! Creates, copies and drops the databases of tests.
 
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -11,6 +11,7 @@ use super::admin::Admin;
 use super::gate::Gate;
 use super::mark::Mark;
 use super::psql::{Logins, Psql};
+use super::side_effects::ServerSnapshot;
 use super::{dump, name, policies, statements, version_table};
 use crate::servers::error::{Error, ErrorKind, WithKind, print_note};
 use crate::servers::hold::Hold;
@@ -44,13 +45,15 @@ pub struct Database {
     server: Admin,
     source: Source,
     name: String,
-    /// The role with which this handle logs in.
-    user: String,
+    /// How this handle logs in.
+    login: Psql,
     url: String,
     hold: Hold,
     /// `None` in any process but the one that has created the database.
     #[serde(skip)]
     is_template: Option<Arc<AtomicBool>>,
+    #[serde(skip)]
+    server_before_schema: Arc<OnceLock<ServerSnapshot>>,
 }
 
 /// What a new database is a copy of.
@@ -115,22 +118,18 @@ impl Database {
 
     fn new(server: &Admin, source: Source, is_template: bool) -> Self {
         let name = name::of_test(&crate::test_name());
-        let user = source
-            .owner
-            .as_ref()
-            .unwrap_or(&server.psql.url.user)
-            .clone();
+        let logins = Logins {
+            superuser: server.psql.with_database(&name),
+            owner: source.owner.clone(),
+        };
+        let login = logins.of_test();
         Self {
             server: server.clone(),
             source,
-            url: server
-                .psql
-                .with_database(&name)
-                .with_user(&user)
-                .url
-                .complete(),
-            user,
             name,
+            url: login.url.complete(),
+            login,
+            server_before_schema: Arc::default(),
             hold: Hold::default(),
             is_template: Some(Arc::new(AtomicBool::new(is_template))),
         }
@@ -211,7 +210,7 @@ impl Database {
         }
 
         if !is_template && has_passed && self.source.is_empty {
-            crate::block_on(self.note_bypassed_policies());
+            crate::block_on(self.note_effects_of_schema());
         }
 
         if is_template {
@@ -245,7 +244,18 @@ impl Database {
         }
     }
 
-    pub(super) async fn note_bypassed_policies(&self) {
+    /// Call this before a tool or the user's code makes a schema in this database.
+    pub(super) async fn snapshot_server(&self) -> Result<(), Error> {
+        let snapshot = ServerSnapshot::take(&self.server).await?;
+        self.server_before_schema.get_or_init(|| snapshot);
+        Ok(())
+    }
+
+    /// Prints the notes about changes outside of this database, and about its policies.
+    pub(super) async fn note_effects_of_schema(&self) {
+        if let Some(before) = self.server_before_schema.get() {
+            before.note_changes(&self.server).await;
+        }
         if let Some(note) = policies::note_if_bypassed(&self.logins().of_test()).await {
             self.server.note(note).await;
         }
@@ -280,13 +290,10 @@ impl Database {
         }
     }
 
-    fn psql(&self) -> Psql {
-        self.logins().superuser.with_user(&self.user)
-    }
-
     /// Returns a handle to the same database that logs in as the superuser, and not as the role of
     /// the option [`owner`](super::Postgres::owner). On an existing server, that is the user of
-    /// `PEER_POSTGRES_URL`.
+    /// `PEER_POSTGRES_URL`, with `row_security=off` in the URL's `options`. So if that user is no
+    /// superuser, a statement fails where a policy would hide rows.
     ///
     /// A policy hides rows from the owner. So use this handle to assert that a row does not exist:
     ///
@@ -298,10 +305,10 @@ impl Database {
     /// ```
     #[must_use = "the original handle keeps its role"]
     pub fn as_superuser(&self) -> Self {
-        let url = self.logins().superuser.url;
+        let login = self.logins().seeing_all_rows();
         Self {
-            url: url.complete(),
-            user: url.user,
+            url: login.url.complete(),
+            login,
             ..self.clone()
         }
     }
@@ -332,7 +339,7 @@ impl Database {
     /// Returns the user of [`url`](Self::url). That is the owner of the database, except after
     /// [`as_superuser`](Self::as_superuser).
     pub fn user(&self) -> &str {
-        &self.user
+        &self.login.url.user
     }
 
     /// Returns the password of that user. It is empty if neither `PEER_POSTGRES_URL` nor
@@ -349,7 +356,7 @@ impl Database {
     /// Fails if the server cannot be reached, at the first statement that fails, or after ten
     /// minutes.
     pub async fn sql(&self, text: impl AsRef<str>) -> Result<String, Error> {
-        match self.psql().sql(text.as_ref()).await {
+        match self.login.sql(text.as_ref()).await {
             Err(error)
                 if self.source.lacks_versions && version_table::is_missing(&error.to_string()) =>
             {
@@ -388,7 +395,7 @@ impl Database {
     /// # Errors
     /// Fails if a shared function has returned this database, or if the server cannot be reached.
     pub async fn into_template(self) -> Result<Template, Error> {
-        self.note_bypassed_policies().await;
+        self.note_effects_of_schema().await;
         self.close_as_template().await
     }
 
@@ -414,7 +421,7 @@ impl Database {
 
 impl fmt::Debug for Database {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Database({})", self.psql().url)
+        write!(f, "Database({})", self.login.url)
     }
 }
 

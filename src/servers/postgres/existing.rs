@@ -18,8 +18,8 @@ use crate::servers::versions::major;
 
 pub(super) const VARIABLE: &str = "PEER_POSTGRES_URL";
 
-/// Asks for the server's version and time, the user's OID, and what libpq has made of the URL and of its
-/// variables.
+/// Asks for the server's version and time, the user's OID, and what libpq has made of the URL and
+/// of its variables.
 const DESCRIBE: &str = "
     SHOW server_version; SELECT extract(epoch FROM now())::bigint;
     SELECT oid FROM pg_roles WHERE rolname = user;
@@ -74,6 +74,10 @@ async fn existing_server(program: PathBuf) -> Result<Admin> {
     if let Err(error) = reclaim::drop_abandoned(&server, run).await {
         print_note(error.below("cannot look for the databases of earlier runs"));
     }
+
+    // Shared functions end in the reverse order of their starts, so the templates are gone by then.
+    let server_at_end = server.clone();
+    crate::at_end(move |_| reclaim::drop_unused_roles(&server_at_end, run));
     Ok(server)
 }
 

@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 /// How long the database of a failed test stays if its checkout never runs again.
 const KEPT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
+/// The comment of a role that `peer` has created. The name of the role follows.
+pub(super) const ROLE_COMMENT_PREFIX: &str = "created by peer, and dropped after its last test: ";
+
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Run {
     /// The run holds an advisory lock with this number.

@@ -2,19 +2,12 @@
 //!
 //! The role has the password of the server's superuser, so its URL differs only in the name.
 
-use std::time::Duration;
-
 use super::admin::Admin;
+use super::mark::ROLE_COMMENT_PREFIX;
 use super::psql::Psql;
 use super::statements::{quote_identifier, quote_literal};
-use super::{existing, name, reclaim};
+use super::{existing, name};
 use crate::servers::error::{Error, ErrorKind, Result};
-
-/// The comment of a role that `peer` has created, followed by the role's name.
-const MARK: &str = "created by peer, and dropped after its last test: ";
-
-/// The time limit of a drop, which no limit of a test covers.
-const DROP_LIMIT: Duration = Duration::from_secs(60);
 
 pub(super) fn check_name(role: &str) -> Result {
     let problem = if role.is_empty() || role.len() > name::LONGEST {
@@ -32,18 +25,46 @@ pub(super) fn check_name(role: &str) -> Result {
 /// Makes sure that the role exists on a server that tests share, and that it is an ordinary one.
 #[crate::shared(timetrap = "10m", crate = "crate")]
 pub(super) async fn provide_on_shared_server(server: Admin, role: String) -> Result {
-    if let Some(run) = server.run {
-        let server = server.clone();
-        let script = drop_script(&role, run.id);
-        crate::at_end(move |_| {
-            // The server refuses as long as the role owns the database of a failed test.
-            let _ = server.blocking_sql(&script, DROP_LIMIT);
-        });
+    // The server would log a refused `CREATE ROLE` with its password.
+    let rights = server.sql(rights_query(&role)).await?;
+    if rights == "cannot create" {
+        let text = format!("the user `{}` lacks `CREATEROLE`", server.psql.url.user);
+        return Err(explain(
+            ErrorKind::Database.error(text),
+            &server.psql,
+            &role,
+        ));
     }
+    if rights == "can create" {
+        let created = server.sql(create_script(&server.psql, &role)).await;
+        created.map_err(|error| explain(error, &server.psql, &role))?;
+    }
+    check_rights(&server.psql, &role).await?;
 
-    let created = server.sql(create_script(&server.psql, &role)).await;
-    created.map_err(|error| explain(error, &server.psql, &role))?;
-    check_rights(&server.psql, &role).await
+    if server.sql(rights_query(&role)).await? != "can use" {
+        let user = &server.psql.url.user;
+        let text = format!(
+            "the user `{user}` does not inherit the rights of the role `{role}`, so it could not \
+             drop the databases of that role"
+        );
+        let help = format!("give `{user}` the attribute `INHERIT`, and grant `{role}` to it");
+        return Err(ErrorKind::Database.error(text).help(&help));
+    }
+    Ok(())
+}
+
+/// Selects what the current user can do with this role.
+fn rights_query(role: &str) -> String {
+    format!(
+        "SELECT CASE
+            WHEN pg_has_role(wanted.oid, 'USAGE') THEN 'can use'
+            WHEN wanted.oid IS NOT NULL THEN 'cannot use'
+            WHEN own.rolsuper OR own.rolcreaterole THEN 'can create'
+            ELSE 'cannot create' END
+        FROM pg_roles own LEFT JOIN pg_roles wanted ON wanted.rolname = {}
+        WHERE own.rolname = user",
+        quote_literal(role)
+    )
 }
 
 /// Creates the role on the server of one test, and gives it the database of `superuser`.
@@ -64,7 +85,7 @@ fn create_script(superuser: &Psql, role: &str) -> String {
     let identifier = quote_identifier(role);
     let literal = quote_literal(role);
     let password = quote_literal(&superuser.url.password);
-    let mark = quote_literal(&format!("{MARK}{role}"));
+    let mark = quote_literal(&format!("{ROLE_COMMENT_PREFIX}{role}"));
 
     // A user with only `CREATEROLE` must be a member of a role to give it a database.
     let block = format!(
@@ -82,21 +103,6 @@ fn create_script(superuser: &Psql, role: &str) -> String {
         END"
     );
     format!("DO {};", quote_literal(&block))
-}
-
-/// Drops the role from an existing server, unless another run is using that server.
-///
-/// Proof of ownership: the role has the comment that only its creation by `peer` writes, with its
-/// own name. PostgreSQL itself keeps a role that owns anything, or has been granted any right.
-fn drop_script(role: &str, own_run: u32) -> String {
-    format!(
-        r"SELECT format('DROP ROLE %I', rolname) FROM pg_roles
-        WHERE rolname = {} AND shobj_description(oid, 'pg_authid') = {}
-            AND NOT EXISTS ({} AND objid <> {own_run}) \gexec",
-        quote_literal(role),
-        quote_literal(&format!("{MARK}{role}")),
-        reclaim::live_runs_query()
-    )
 }
 
 /// Logs in as the role, and refuses it if row level security would not apply to it.

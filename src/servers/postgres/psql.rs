@@ -42,6 +42,17 @@ impl Logins {
             None => self.superuser.clone(),
         }
     }
+
+    /// The login of `as_superuser`. Policies may apply to the user of an existing server. Its
+    /// statements then fail, and do not silently miss rows.
+    pub(super) fn seeing_all_rows(&self) -> Psql {
+        let mut psql = self.superuser.clone();
+        if psql.is_existing {
+            let default_options = std::env::var("PGOPTIONS").unwrap_or_default();
+            psql.url = psql.url.with_setting("row_security=off", &default_options);
+        }
+        psql
+    }
 }
 
 /// A [`Psql`] whose database is not known yet.

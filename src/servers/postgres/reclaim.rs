@@ -1,4 +1,4 @@
-//! Drops the databases that ended runs have left on an existing server.
+//! Drops the databases and the roles that ended runs have left on an existing server.
 //!
 //! Runs may be on different machines, so only the server can tell which are alive. Each run holds
 //! an advisory lock there, and takes it again if its connection breaks.
@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::admin::Admin;
-use super::mark::{Mark, Run};
+use super::mark::{Mark, ROLE_COMMENT_PREFIX, Run};
 use super::psql::Psql;
 use super::session::Session;
 use crate::servers::blocking;
@@ -20,6 +20,9 @@ const HEARTBEAT: Duration = Duration::from_millis(250);
 
 /// How long a live run may take to get its lock back.
 const GRACE: Duration = Duration::from_secs(1);
+
+/// The time limit of the drop of roles, which no limit of a test covers.
+const DROP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Lists the name, the presence of a client, and the comment of each database that may be ours.
 const CANDIDATES: &str = "
@@ -53,7 +56,7 @@ pub(super) fn hold_lock(server: Psql, run: Run) -> Result {
 }
 
 /// Selects the ids of the runs that hold their lock.
-pub(super) fn live_runs_query() -> String {
+fn live_runs_query() -> String {
     format!("SELECT objid FROM pg_locks WHERE locktype = 'advisory' AND classid = {LOCK_CLASS}")
 }
 
@@ -76,6 +79,29 @@ pub(super) async fn drop_abandoned(server: &Admin, own: Run) -> Result {
         }
     }
     Ok(())
+}
+
+/// Drops the roles of the option `owner`, unless another run is using the server.
+///
+/// Proof of ownership: the role has the comment that `peer` writes when it creates a role, with its
+/// own name. PostgreSQL keeps a role that owns an object, such as the database of a failed test, or
+/// that has a privilege on one.
+pub(super) fn drop_unused_roles(server: &Admin, own: Run) {
+    let script = format!(
+        "DO $$ DECLARE unused name; BEGIN
+            FOR unused IN SELECT rolname FROM pg_roles
+                WHERE shobj_description(oid, 'pg_authid') = '{ROLE_COMMENT_PREFIX}' || rolname
+                    AND NOT EXISTS ({} AND objid <> {})
+            LOOP BEGIN
+                EXECUTE format('DROP ROLE %I', unused);
+            EXCEPTION WHEN dependent_objects_still_exist OR insufficient_privilege THEN END;
+            END LOOP;
+        END $$",
+        live_runs_query(),
+        own.id
+    );
+    // The next run tries again.
+    let _ = server.blocking_sql(&script, DROP_TIMEOUT);
 }
 
 async fn abandoned(server: &Admin, own: Run) -> Result<Vec<Mark>> {

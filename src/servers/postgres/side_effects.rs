@@ -9,7 +9,8 @@ use super::admin::Admin;
 use crate::servers::error::Result;
 
 /// Selects a row for each property of a role, and of a database that belongs to no test. Its
-/// columns are the fields of [`Property`]. The memberships of a superuser have no effect.
+/// columns are the fields of [`Property`]. The memberships of a superuser have no effect, and the
+/// user of an existing server becomes a member of the roles that it creates.
 const PROPERTIES: &str = r"
     SELECT concat_ws(E'\t', 'database', datname, '', md5(concat(datacl, ARRAY(
         SELECT setconfig::text FROM pg_db_role_setting
@@ -20,12 +21,19 @@ const PROPERTIES: &str = r"
         rolcreatedb, rolcanlogin, rolreplication, rolbypassrls, rolconnlimit, rolvaliduntil))
     FROM pg_roles
     UNION ALL
-    SELECT concat_ws(E'\t', 'setting', coalesce(rolname, 'ALL'), split_part(pair, '=', 1), md5(pair))
+    SELECT concat_ws(E'\t', 'setting', coalesce(rolname, 'ALL'), split_part(pair, '=', 1),
+        md5(pair))
     FROM pg_db_role_setting LEFT JOIN pg_roles ON pg_roles.oid = setrole, unnest(setconfig) pair
     WHERE setdatabase = 0
     UNION ALL
     SELECT concat_ws(E'\t', 'membership', rolname, pg_get_userbyid(roleid), '')
-    FROM pg_auth_members JOIN pg_roles ON pg_roles.oid = member WHERE NOT rolsuper";
+    FROM pg_auth_members JOIN pg_roles ON pg_roles.oid = member
+    WHERE NOT rolsuper AND rolname <> user";
+
+/// Adds the passwords, which only a superuser may read.
+const PASSWORDS_QUERY: &str = r"
+    UNION ALL
+    SELECT concat_ws(E'\t', 'password', rolname, '', md5(concat(rolpassword))) FROM pg_authid";
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Property {
@@ -42,6 +50,7 @@ struct Property {
 enum PropertyKind {
     DatabaseSettings,
     RoleAttributes,
+    RolePassword,
     RoleSetting,
     RoleMembership,
 }
@@ -51,16 +60,22 @@ pub(super) struct ServerSnapshot(BTreeSet<Property>);
 
 impl ServerSnapshot {
     pub(super) async fn take(server: &Admin) -> Result<Self> {
-        Ok(Self::parse(&server.sql(PROPERTIES.to_owned()).await?))
+        let mut query = PROPERTIES.to_owned();
+        if !server.psql.is_existing {
+            query += PASSWORDS_QUERY;
+        }
+        Ok(Self::parse(&server.sql(query).await?))
     }
 
     /// Prints a note for each change since this snapshot.
-    pub(super) async fn note_changes(&self, server: &Admin) -> Result {
-        let after = Self::take(server).await?;
+    pub(super) async fn note_changes(&self, server: &Admin) {
+        // If the server does not answer, the next statement of the test reports that.
+        let Ok(after) = Self::take(server).await else {
+            return;
+        };
         for note in self.changes(&after, server.psql.is_existing) {
             server.note(note).await;
         }
-        Ok(())
     }
 
     fn parse(rows: &str) -> Self {
@@ -68,18 +83,12 @@ impl ServerSnapshot {
     }
 
     fn changes(&self, after: &Self, is_existing: bool) -> BTreeSet<String> {
-        let stays = |kind, name: &str| self.has(kind, name) && after.has(kind, name);
-        let role_stays = |name: &str| stays(PropertyKind::RoleAttributes, name);
-
-        // Migrations may create roles, and other users of a server may create or drop anything.
+        // Migrations may create roles, and other users of a server may create or drop databases.
         // But the setting of a new role also applies where other migrations use that role.
-        let is_side_effect = |property: &&Property| match property.kind {
-            PropertyKind::DatabaseSettings => stays(property.kind, &property.subject),
-            PropertyKind::RoleAttributes => role_stays(&property.subject),
+        let is_side_effect = |Property { kind, subject, .. }: &&Property| match kind {
+            PropertyKind::DatabaseSettings => self.has(*kind, subject) && after.has(*kind, subject),
             PropertyKind::RoleSetting => true,
-            PropertyKind::RoleMembership => {
-                role_stays(&property.subject) && role_stays(&property.detail)
-            }
+            _ => self.has(PropertyKind::RoleAttributes, subject),
         };
         self.0
             .symmetric_difference(&after.0)
@@ -101,6 +110,7 @@ impl Property {
         let kind = match columns.next()? {
             "database" => PropertyKind::DatabaseSettings,
             "role" => PropertyKind::RoleAttributes,
+            "password" => PropertyKind::RolePassword,
             "setting" => PropertyKind::RoleSetting,
             "membership" => PropertyKind::RoleMembership,
             _ => return None,
@@ -125,7 +135,8 @@ impl Property {
                      call `start()`"
                 );
             }
-            PropertyKind::RoleAttributes => "the attributes".to_owned(),
+            PropertyKind::RoleAttributes => "the name or the attributes".to_owned(),
+            PropertyKind::RolePassword => "the password".to_owned(),
             PropertyKind::RoleSetting => format!("the setting `{detail}`"),
             PropertyKind::RoleMembership => format!("the membership in `{detail}`"),
         };
@@ -135,13 +146,14 @@ impl Property {
             "the databases of all tests, also those with other migrations"
         };
         let remedy = if self.kind == PropertyKind::RoleSetting {
-            "confine it with `ALTER ROLE .. IN DATABASE` and `current_database()`, or call `start()`"
+            "confine it with `ALTER ROLE .. IN DATABASE` and `current_database()`, or call \
+             `start()`"
         } else {
             "to give such a test its own server, call `start()`"
         };
         format!(
-            "{change} of the role `{subject}` changed during a migration; that applies to {reach}; \
-             {remedy}"
+            "{change} of the role `{subject}` changed during a migration or a test; that applies \
+             to {reach}; {remedy}"
         )
     }
 }
@@ -165,6 +177,8 @@ mod tests {
         for (after, expected) in [
             (BEFORE.replace("shop\t\t1", "shop\t\t2"), "database `shop`"),
             (BEFORE.replace("ft", "tt"), "attributes of the role `app`"),
+            (BEFORE.replace("readers", "renamed"), "the role `readers`"),
+            (added("password\tapp\t\t2"), "password of the role `app`"),
             (
                 BEFORE.replace("mem\t1", "mem\t2"),
                 "`work_mem` of the role `app`",
@@ -196,7 +210,7 @@ mod tests {
 
     #[test]
     fn new_roles_and_databases_get_no_note() {
-        let new = "database\tnew\t\t1\nrole\tnew\t\tff\nmembership\tapp\tnew\t\n\
+        let new = "database\tnew\t\t1\nrole\tnew\t\tff\npassword\tnew\t\t1\n\
                    membership\tnew\treaders\t";
         assert_eq!(notes(&format!("{BEFORE}{new}")), [""; 0]);
     }

@@ -211,7 +211,7 @@ fn run_as<T>(
         return step(&logins.superuser);
     };
     let database = if as_superuser {
-        logins.superuser.clone()
+        logins.seeing_all_rows()
     } else {
         logins.of_test()
     };

@@ -6,7 +6,6 @@ use super::locale::{self, Locale};
 use super::name::hash;
 use super::owner;
 use super::psql::Client;
-use super::side_effects::ServerSnapshot;
 use super::steps::{self, Plan, SharedStep, Sharing, Step};
 use super::tool::Attempt;
 use crate::servers::error::{ErrorKind, Result, WithKind, print_note};
@@ -51,12 +50,14 @@ pub(super) async fn database(
     source.lacks_versions &= plan.for_each_test.is_empty();
     source.is_empty = !has_steps;
     let database = Database::create(&server, source).await?;
-    if !plan.for_each_test.is_empty() {
-        let before = ServerSnapshot::take(&server).await?;
+    let has_per_test_steps = !plan.for_each_test.is_empty();
+    if has_per_test_steps || !has_steps {
+        database.snapshot_server().await?;
+    }
+    if has_per_test_steps {
         let finished = plan.finish(database.logins()).await;
-        let noted = before.note_changes(&server).await;
-        finished.and(noted)?;
-        database.note_bypassed_policies().await;
+        database.note_effects_of_schema().await;
+        finished?;
     }
     Ok(database)
 }
@@ -117,19 +118,18 @@ async fn template(
     if !server.psql.is_existing {
         alter("SET log_min_messages = panic").await?;
     }
-    let before = ServerSnapshot::take(&server).await?;
+    database.snapshot_server().await?;
     let attempt = steps::apply(steps, database.logins()).await;
     // Steps that have failed may have changed a role, too.
-    let noted = before.note_changes(&server).await;
+    database.note_effects_of_schema().await;
     let Attempt::Done(applied) = attempt? else {
         return Ok(Attempt::Abandoned);
     };
-    noted?;
     if !server.psql.is_existing {
         alter("RESET log_min_messages").await?;
     }
 
-    let mut template = database.into_template().await?;
+    let mut template = database.close_as_template().await?;
     template.lacks_versions = lacked_versions || applied.lacks_versions;
     Ok(Attempt::Done(template))
 }

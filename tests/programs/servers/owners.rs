@@ -152,6 +152,11 @@ async fn driven() -> peer::Result {
                 let tool = move |url: &str| drop(run(psql(&sql).arg(url)).passed());
                 builder.clone().migrate_with(tool).database().await?;
             }
+            "template" => {
+                let db = builder.clone().database().await?;
+                db.sql(sql).await?;
+                db.into_template().await?;
+            }
             _ => drop(builder.clone().database().await?.sql(sql).await?),
         }
     }
@@ -174,7 +179,7 @@ fn driven_with(way: &str, sql: &str) -> std::process::Command {
 #[peer_test(timetrap = "off")]
 async fn policies_that_do_not_apply_get_one_note() {
     let forced = format!("{NOTES}{FORCE}");
-    for way in ["files", "server", "closure", "in the test"] {
+    for way in ["files", "server", "closure", "template", "in the test"] {
         let text = whole_run(&mut driven_with(way, &forced)).passed().text();
         assert_eq!(text.matches(BYPASSED).count(), 1, "{way}: {text}");
         says(text, &[".owner("]);
@@ -193,11 +198,15 @@ async fn policies_that_do_not_apply_get_one_note() {
 #[peer_test(timetrap = "off")]
 async fn a_change_of_a_role_gets_one_note() {
     let sql = "ALTER ROLE CURRENT_USER SET search_path = app";
-    for way in ["files", "closure"] {
+    for way in ["files", "closure", "template", "in the test"] {
         let text = whole_run(&mut driven_with(way, sql)).passed().text();
         let note = "the setting `search_path` of the role `postgres` changed";
         assert_eq!(text.matches(note).count(), 1, "{way}: {text}");
     }
+
+    let mut new_password = driven_with("files", "ALTER ROLE app PASSWORD 'other'");
+    let locked_out = whole_run(new_password.env("OWNER", "app")).failed();
+    locked_out.says(&["the password of the role `app` changed"]);
 
     let confined = "ALTER ROLE CURRENT_USER IN DATABASE :DBNAME SET search_path = app; \
                     CREATE ROLE readers";
@@ -260,8 +269,53 @@ async fn on_an_existing_server_only_the_role_of_peer_is_dropped() -> peer::Resul
     run(&url, "app", "fails").failed();
     run(server.url(), "other", "passes").passed();
     assert_eq!(leftovers(&server).await, "app ci locked lookalike 2");
-    run(&url, "app", "killed");
-    run(&url, "app", "passes").passed();
+    run(&url, "killed", "killed");
+    assert_eq!(leftovers(&server).await, "ci killed locked lookalike 2");
+    run(&url, "ci", "passes").passed();
     assert_eq!(leftovers(&server).await, "ci locked lookalike 0");
+    Ok(())
+}
+
+#[peer_test]
+#[ignore = "run by another test"]
+async fn driven_with_hidden_rows() -> peer::Result {
+    let db = postgres()
+        .owner("app")
+        .migrate_with(migrate)
+        .database()
+        .await?;
+    let hidden = "SELECT count(*) FROM notes WHERE tenant = 2";
+    assert_eq!(db.sql(hidden).await?, "0");
+    assert_eq!(db.as_superuser().sql(hidden).await?, "1");
+    Ok(())
+}
+
+#[peer_test(timetrap = "off")]
+async fn a_user_with_too_few_rights_fails_the_test_and_leaves_nothing() -> peer::Result {
+    let server = postgres().setting("fsync", "off").start().await?;
+    server
+        .sql(
+            "CREATE USER ordinary CREATEDB CREATEROLE PASSWORD 'hush';
+             CREATE USER no_roles CREATEDB PASSWORD 'hush';
+             CREATE USER no_inherit CREATEDB CREATEROLE NOINHERIT PASSWORD 'hush'",
+        )
+        .await?;
+    let before = leftovers(&server).await;
+    let run = |url: &str| {
+        let mut test = driven!("driven_with_hidden_rows", unhurried);
+        whole_run(test.env("PEER_POSTGRES_URL", url))
+    };
+    let url_of = |user: &str| format!("postgres://{user}:hush@127.0.0.1:{}", server.port("db"));
+
+    run(server.url()).passed();
+    run(&url_of("no_roles"))
+        .failed()
+        .says(&["lacks `CREATEROLE`"]);
+    run(&url_of("no_inherit")).failed().says(&["`INHERIT`"]);
+    assert_eq!(leftovers(&server).await, before);
+
+    let cannot_see = run(&url_of("ordinary")).failed();
+    cannot_see.says(&["would be affected by row-level security"]);
+    assert!(!server.output().join("\n").contains("hush"));
     Ok(())
 }

@@ -23,11 +23,11 @@ use crate::{EnvValue, StartOptions};
 /// - a [`Command`], or a reference to one
 ///
 /// A function has failed if it panics or returns an `Err`. It has also failed if its `Ok` holds an
-/// `ExitStatus`, an `Output` or an `ExitCode` that is no success, or a `Result` that is an `Err`, as
-/// from `spawn_blocking` or `timeout`. `peer` cannot examine a failure that lies deeper, as in a
-/// `Vec<ExitStatus>` or a third `Result`, and does not wait for a `Child` or a `JoinHandle`. The
-/// test that runs such a function gets a [warning](crate::Warning::Setup). Any other value counts as
-/// a success, even `false` or a number.
+/// `ExitStatus`, an `Output` or an `ExitCode` that is no success, or a `Result` that is an `Err`,
+/// as from `spawn_blocking` or `timeout`. `peer` cannot examine a failure that lies deeper, as in a
+/// `Vec<ExitStatus>`, a third `Result` or an inner `anyhow::Result<ExitStatus>`, and does not wait
+/// for a `Child` or a `JoinHandle`. The test that runs such a function gets a
+/// [warning](crate::Warning::Setup). Any other value counts as a success, even `false` or a number.
 ///
 /// The compiler infers `Form`. Other crates cannot implement this trait.
 #[diagnostic::on_unimplemented(
@@ -64,7 +64,8 @@ impl Tool {
             Ok(Verdict::Unknown { type_name }) => {
                 crate::warn(format!(
                     "{subject} may have failed: `peer` cannot examine the `{type_name}` that it \
-                     has returned inside `Ok`; check that value in the function, and return `Ok(())`"
+                     has returned inside `Ok`; check that value in the function, and return \
+                     `Ok(())`"
                 ));
                 return Ok(());
             }

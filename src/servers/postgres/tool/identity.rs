@@ -2,8 +2,8 @@
 //!
 //! Every function and closure has a type of its own, so its `TypeId` identifies it. But each file
 //! in `tests` is a crate, and compiles its own copy of a module such as `tests/common/mod.rs`. A
-//! function at the top level of such a module is identified by its file and its name instead, unless
-//! the module refers to the rest of its crate.
+//! function at the top level of such a module is identified by its file and its name instead,
+//! unless the module refers to the rest of its crate.
 //!
 //! In doubt, two functions count as different, which only repeats their work.
 

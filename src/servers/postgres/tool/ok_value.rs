@@ -27,17 +27,15 @@ const FALLIBLE_TYPES: [&str; 6] = [
 ];
 
 /// Each function returns `None` unless the value has its type.
-const KNOWN_TYPES: [fn(&mut dyn Any) -> Option<Verdict>; 10] = [
+const KNOWN_TYPES: [fn(&dyn Any) -> Option<Verdict>; 8] = [
     judge_as::<ExitStatus>,
     judge_as::<ExitCode>,
     judge_as::<Output>,
-    judge_as::<io::Result<ExitStatus>>,
-    judge_as::<io::Result<Output>>,
-    judge_as::<io::Result<()>>,
-    judge_as::<Result<(), Failure>>,
-    judge_as::<Result<(), String>>,
-    judge_as::<Result<(), Box<dyn Error>>>,
-    judge_as::<Result<(), Box<dyn Error + Send + Sync>>>,
+    judge_as_result::<io::Error>,
+    judge_as_result::<Failure>,
+    judge_as_result::<String>,
+    judge_as_result::<Box<dyn Error>>,
+    judge_as_result::<Box<dyn Error + Send + Sync>>,
 ];
 
 /// What a migration tool has told about its work.
@@ -51,9 +49,9 @@ pub(super) enum Verdict {
     },
 }
 
-pub(super) fn judge<T: 'static>(mut value: T) -> Verdict {
+pub(super) fn judge<T: 'static>(value: T) -> Verdict {
     for judge_known_type in KNOWN_TYPES {
-        if let Some(verdict) = judge_known_type(&mut value) {
+        if let Some(verdict) = judge_known_type(&value) {
             return verdict;
         }
     }
@@ -91,39 +89,45 @@ pub(super) fn describe_error<E: Debug + 'static>(error: &E) -> String {
     }
 }
 
-fn judge_as<T: KnownType + 'static>(value: &mut dyn Any) -> Option<Verdict> {
-    let verdict = match value.downcast_mut::<T>()?.failure() {
+fn judge_as<T: KnownType + 'static>(value: &dyn Any) -> Option<Verdict> {
+    let verdict = match value.downcast_ref::<T>()?.failure() {
         Some(why) => Verdict::Failed(why),
         None => Verdict::Succeeded,
     };
     Some(verdict)
 }
 
+fn judge_as_result<E: Debug + 'static>(value: &dyn Any) -> Option<Verdict> {
+    judge_as::<Result<(), E>>(value)
+        .or_else(|| judge_as::<Result<ExitStatus, E>>(value))
+        .or_else(|| judge_as::<Result<Output, E>>(value))
+}
+
 trait KnownType {
     /// Says why the tool has failed, if it has.
-    fn failure(&mut self) -> Option<String>;
+    fn failure(&self) -> Option<String>;
 }
 
 impl KnownType for () {
-    fn failure(&mut self) -> Option<String> {
+    fn failure(&self) -> Option<String> {
         None
     }
 }
 
 impl KnownType for ExitStatus {
-    fn failure(&mut self) -> Option<String> {
+    fn failure(&self) -> Option<String> {
         (!self.success()).then(|| format!("its process ended with {self}"))
     }
 }
 
 impl KnownType for ExitCode {
-    fn failure(&mut self) -> Option<String> {
+    fn failure(&self) -> Option<String> {
         (*self != Self::SUCCESS).then(|| format!("it returned {self:?}"))
     }
 }
 
 impl KnownType for Output {
-    fn failure(&mut self) -> Option<String> {
+    fn failure(&self) -> Option<String> {
         let why = self.status.failure()?;
         let printed = [self.stdout.as_slice(), &self.stderr].concat();
         let text = format!("{why}\n{}", String::from_utf8_lossy(&printed));
@@ -132,7 +136,7 @@ impl KnownType for Output {
 }
 
 impl<T: KnownType, E: Debug + 'static> KnownType for Result<T, E> {
-    fn failure(&mut self) -> Option<String> {
+    fn failure(&self) -> Option<String> {
         match self {
             Ok(value) => value.failure(),
             Err(error) => Some(describe_error(error)),
