@@ -170,6 +170,11 @@ install_postgresql() {
     [ -x "$cache/peer-postgresql-$1/bin/postgres" ] || from_conda "$cache/peer-postgresql-$1" "postgresql=$1" tzdata
 }
 
+# Debian 12 has Redis 7. Tests find this one in the cache.
+install_redis_8() {
+    [ -x "$cache/peer-redis-8/bin/redis-server" ] || from_conda "$cache/peer-redis-8" redis-server=8
+}
+
 # The servers of tests/consumers/databases. It finds the two pinned versions in the cache, so PATH stays as it is.
 install_databases() {
     local missing=()
@@ -228,6 +233,7 @@ install_programs() {
     install_nextest
     install_postgresql 12.3
     install_postgresql 18
+    install_redis_8
     install_etcd
     install_readers
     [ -x "$cache/peer-readers/bin/cargo2junit" ] ||

@@ -5,7 +5,7 @@ use std::io::Read;
 use std::process::Command;
 
 use peer::prelude::*;
-use peer::servers::postgres;
+use peer::servers::{postgres, redis};
 use support::dumps::{below, dumping, text};
 use support::wording::STILL_RUNNING;
 use support::{DEADLINE, Folder, driven, run, says, test_name, variable};
@@ -13,13 +13,16 @@ use support::{DEADLINE, Folder, driven, run, says, test_name, variable};
 #[tokio::test]
 #[ignore = "run by another test"]
 async fn stores_an_order() -> Result<(), Box<dyn Error>> {
+    let cache = redis().database().await?;
+    cache.command(["SET", "order", "green tea"]).await?;
     let db = postgres().database().await?;
     db.sql("CREATE TABLE orders AS SELECT 'green tea'").await?;
     db.sql(variable("SQL")).await?;
     Ok(())
 }
 
-/// Runs after [`stores_an_order`], whose database still waits for the result of the run.
+/// Runs after [`stores_an_order`], whose database still waits for the result of the run. Its Redis
+/// database does not.
 #[test]
 #[ignore = "run by another test"]
 fn then_finds_it_closed() {
@@ -27,11 +30,15 @@ fn then_finds_it_closed() {
     let mut psql = Command::new(support::installed::installed("psql", "postgresql"));
     psql.args(["-XtAc", query, &variable("PEER_POSTGRES_URL")]);
     assert_eq!(psql.output().unwrap().stdout, b"f\n");
+
+    let cache = peer::block_on(redis().database()).unwrap();
+    assert_eq!(cache.number(), 1);
 }
 
 #[peer_test(timetrap = "off")]
 async fn a_hidden_failure_keeps_its_database_and_a_pass_does_not() -> peer::Result {
     let server = postgres().setting("fsync", "off").start().await?;
+    let cache = redis().setting("databases", 2).start().await?;
     let count = "SELECT count(*) FROM pg_database WHERE datname ~ 'stores_an_order'";
     let folder = Folder::new();
     let run_both = |sql: &str| {
@@ -39,6 +46,8 @@ async fn a_hidden_failure_keeps_its_database_and_a_pass_does_not() -> peer::Resu
         let names = ["stores_an_order", "then_finds_it_closed"];
         tests.args(["--ignored", "--exact", "--test-threads=1"]);
         tests.args(names.map(|name| test_name(module_path!(), name)));
+        tests.env("PEER_REDIS_URL", cache.url());
+        tests.env("TMPDIR", folder.path(""));
         run(tests.env("PEER_POSTGRES_URL", server.url()).env("SQL", sql))
     };
 

@@ -420,11 +420,12 @@ fn add_cleanup(cleanup: Box<dyn FnOnce(bool) + Send>, moment: CleanupMoment) {
 ///
 /// - 32 tests wait already, or the directories of the waiting tests would exceed 256 MiB.
 /// - The test has used another host.
-/// - The test has called `at_end` before, whose cleanup must follow this one. A database on an
-///   existing Redis server counts as such a call.
+/// - The test has called `at_end` before, whose cleanup must follow this one.
 /// - The platform does not reveal the exit status, as with macOS and musl.
 ///
-/// A PostgreSQL database that waits in this way accepts no connections until its own cleanup.
+/// A PostgreSQL database that waits in this way accepts no connections until its own cleanup. A
+/// database on an existing Redis server is released before the wait, but its test counts as one of
+/// the 32.
 ///
 /// ```
 /// let table = peer::random_name("orders");

@@ -7,9 +7,9 @@ use std::net::Ipv4Addr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use super::existing::{ExistingServer, URL};
 use super::handles::{RedisDatabase, RedisServer};
-use super::lease::Lease;
-use super::search::URL;
+use super::test_lease::lease_for_test;
 use crate::servers::error::{Error, ErrorKind, WithKind};
 use crate::servers::hold::Hold;
 use crate::servers::launch::{Edits, launch};
@@ -65,21 +65,51 @@ pub fn redis() -> Redis {
 ///
 /// # An existing server
 /// If `PEER_REDIS_URL` is set and not empty, [`database`](Self::database) leases a numbered
-/// database there, and flushes it when the test ends, also after a failure. It takes only a
-/// database without keys and clients, and never database 0 or that of the URL. If other tests hold
-/// all of them, it waits for up to ten minutes.
+/// database there. It takes only a database that has no keys, no clients and no lease. It begins at
+/// the highest number, and never takes database 0 or that of the URL.
 ///
-/// It begins at the highest number. Another application's database looks free while it is empty and
-/// has no client, and the keys that this application writes during the test are flushed, too. So
-/// prefer a server that only tests use.
-///
-/// While a test has database N, database 0 has the key `peer:lease:N`. A killed test leaves that
-/// key and its own keys. The next test that needs database N flushes it, unless it has a client, or
-/// one of its keys has been used more than 2 s after the kill. The keys also stay after a restart
-/// of the server, if there are more than 100,000, or without `EVAL` and `OBJECT IDLETIME`.
+/// While a test has database N, it subscribes to the channel `peer:lease:N`, and the key of that
+/// name in database 0 names its process. The process also locks an empty file `peer-redis-*.lock`
+/// in the temporary directory.
 ///
 /// Channels, scripts and `FLUSHALL` are not isolated there. `version` is checked. `setting`,
-/// `options`, TLS and clusters are refused.
+/// `options`, TLS and clusters are refused. The user of the URL needs that channel and that key,
+/// transactions, `INFO`, `CLIENT LIST`, `PUBSUB NUMSUB` and `FLUSHDB`.
+///
+/// ## What is flushed
+/// A test flushes its database when it ends, also after a failure. Its proof of ownership is that
+/// the database was empty when the lease began, and that the lease has held without a break. These
+/// events break it:
+///
+/// - The subscription ends, as with `CLIENT KILL` or a restart of the server.
+/// - The key `peer:lease:N` changes, or is removed by anything but `FLUSHALL`.
+/// - Any client runs `SWAPDB`.
+///
+/// The test then keeps its database, but the keys stay after its end. A note in its output says so,
+/// with the `redis-cli` command that frees the database. The keys of a killed test stay, too, and
+/// so do those of a database whose handle outlives its test. No later run removes them, because
+/// Redis cannot tell who has written a key.
+///
+/// If such a database is empty, it is free once its test has ended. For a killed test, only the
+/// lock file proves that. So after a kill on another machine or in another container, the database
+/// needs the command even if it is empty.
+///
+/// ## If no database is free
+/// A test waits for up to ten minutes if another test holds a database, or if an empty one has
+/// clients. It says so at once, and again after 10 s. Nextest shows only the later notes while the
+/// test runs. If no database can become free, the test fails at once. The error says why each
+/// database is unavailable, and has the command that frees one.
+///
+/// ## What a test cannot know
+/// - Another application's database looks free while it is empty and has no client. Any key that
+///   arrives there during a lease is flushed with those of the test. So prefer a server that only
+///   tests use.
+/// - A restart without persistence removes all leases. A test renews its key within 0.1 s, or when
+///   it resumes from a pause. Until then, a run that cannot see its lock file can take the same
+///   database. Neither test flushes it afterwards, but the second one does if it ends before the
+///   renewal.
+/// - Earlier releases of `peer` respect only the subscription, the keys and the clients of a
+///   database. They take an empty one whose test is paused and has lost its connections.
 #[derive(Clone, Debug, Default)]
 #[must_use = "nothing starts until you call `database` or `start`"]
 pub struct Redis {
@@ -136,8 +166,8 @@ impl Redis {
             ("options", !self.edits.is_empty()),
         ];
         refuse_for_existing(URL, &options)?;
-        let (url, hold) = Lease::for_test(server, self.versions).await?;
-        Ok(RedisDatabase::new(url, hold, None))
+        let server = ExistingServer::examine(server, self.versions).await?;
+        lease_for_test(server).await
     }
 
     /// Starts a server for the calling test alone, even if `PEER_REDIS_URL` is set.

@@ -2,7 +2,7 @@
 //! `redis-cli` does not do.
 
 use std::io::{self, BufReader, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use super::reply::{Reply, read_reply};
@@ -45,6 +45,31 @@ impl Connection {
         self.request(words)?.map_err(|why| {
             ErrorKind::Statement.error(format!("Redis refused `{}`: {why}", words[0]))
         })
+    }
+
+    /// Runs the commands in one transaction, and returns the values of all replies. Returns `None`
+    /// if a watched key has changed. Do not use the connection after an error.
+    pub(super) fn transaction(&mut self, commands: &[&[&str]]) -> Result<Option<String>> {
+        // Each reply is checked at once: if `MULTI` is forbidden, the commands must not run alone.
+        self.command(&["MULTI"])?;
+        for words in commands {
+            self.command(words)?;
+        }
+        let replies = self.command(&["EXEC"])?;
+        Ok(Some(replies).filter(|replies| !replies.is_empty()))
+    }
+
+    /// Whether the database `number` has keys. Selects database 0 afterwards.
+    pub(super) fn has_keys(&mut self, number: u16) -> Result<bool> {
+        self.command(&["SELECT", &number.to_string()])?;
+        let count = self.command(&["DBSIZE"])?;
+        self.command(&["SELECT", "0"])?;
+        Ok(count != "0")
+    }
+
+    /// Returns the address of the server.
+    pub(super) fn address(&self) -> io::Result<SocketAddr> {
+        self.0.get_ref().peer_addr()
     }
 
     pub(super) fn request(&mut self, words: &[&str]) -> Result<Reply> {

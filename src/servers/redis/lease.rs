@@ -1,152 +1,229 @@
-//! Holds a numbered database of an existing server for one test.
+//! Holds a numbered database of an existing server, and flushes it if the lease has never broken.
+//!
+//! A lease has three parts, and another run respects each of them:
+//!
+//! - A subscription to the channel `peer:lease:N`. It is exempt from the server's idle time-out.
+//! - A word in the [marker](super::marker), which outlasts the subscription.
+//! - A [local lock](super::local_lock), which outlasts a restart of the server.
+//!
+//! The connection of the subscription also sends the flush, in a transaction that watches the
+//! marker. So the server itself refuses the flush after a break, even if the test is paused between
+//! its last check and the flush.
+//!
+//! A lease that has broken never heals, because anything may have been written in the meantime. Its
+//! test still uses the database, so it keeps its word in the marker.
 
-use std::sync::Once;
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
-use std::time::{Duration, Instant};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::Duration;
 
 use super::connection::Connection;
-use super::search::{self, Found, Search, URL, lease_name};
-use crate::servers::blocking::{in_background, unblocked};
-use crate::servers::error::{Error, ErrorKind, Result, WithKind, print_note};
-use crate::servers::hold::Hold;
-use crate::servers::url::Url;
-use crate::servers::versions::Versions;
+use super::existing::{CommandCounts, ExistingServer};
+use super::local_lock::LocalLock;
+use super::marker::{LeaseHolder, LeaseMarker, lease_name};
+use crate::servers::error::{Error, ErrorKind, Result};
 
-/// How long a test waits for a database, and after what time it says why.
-const LONGEST_WAIT: Duration = Duration::from_secs(600);
-const SILENT_WAIT: Duration = Duration::from_secs(2);
+/// How often a test checks its lease. After a restart of the server, its marker may be missing for
+/// that long.
+const HEARTBEAT: Duration = Duration::from_millis(100);
 
-/// How often the holder records that it is alive.
-const HEARTBEAT: Duration = Duration::from_millis(500);
+/// How often a test tries to leave a marker that other tests are changing.
+const MAX_MARKER_UPDATES: usize = 10;
+
+const CONNECTION_LOST: &str = "its connection to the server has ended";
+const MARKER_CHANGED: &str = "another test or client has changed its key in database 0";
+const DATABASES_SWAPPED: &str = "a client has run `SWAPDB`";
 
 pub(super) struct Lease {
-    url: Url,
-    connections: Search,
+    server: ExistingServer,
+    pub(super) number: u16,
+    /// The name of the channel and of the marker.
+    name: String,
+    holder: LeaseHolder,
+    state: LeaseState,
+    /// The connection that checks the marker. Its loss does not break the lease.
+    marker_connection: Option<Connection>,
+    /// `swapdb` is the count at the start, and `flushall` that before the marker was last written.
+    counts: CommandCounts,
+    _lock: LocalLock,
 }
 
-/// The result of one attempt to take a database, unless the test has to wait.
-enum Attempt {
-    Taken(Box<Lease>),
-    Failed(Error),
+enum LeaseState {
+    Unbroken {
+        subscriber: Connection,
+    },
+    Broken {
+        reason: &'static str,
+        /// A client of the database, which shows other machines that the test is alive.
+        presence: Option<Connection>,
+    },
+}
+
+/// A lease that has ended without a flush.
+pub(super) struct SkippedFlush {
+    pub(super) cause: Error,
+    /// Whether the database is empty, and so needs nothing from the user.
+    pub(super) is_released: bool,
 }
 
 impl Lease {
-    /// Waits for a database, which is flushed and released when the caller's test ends.
-    pub(super) async fn for_test(server: Url, versions: Versions) -> Result<(Url, Hold)> {
-        let lease = Self::wait(server, versions).await?;
-        let url = lease.url.clone();
-        crate::comment(format!("database: {url}"));
-
-        let (release, released) = mpsc::channel();
-        let ended = in_background(move || Ok(lease.hold_until(&released)))
-            .map_err(|error| ErrorKind::Other.io_error("cannot start a thread", error))?;
-
-        let hold = Hold::default();
-        let last_hold = hold.clone();
-        let headline = format!("the keys of {url} stay");
-        crate::at_end(move |_| {
-            if let Err(error) = last_hold.release() {
-                // The lease lasts until the process exits.
-                std::mem::forget(release);
-                return print_note(error.below(headline));
-            }
-            drop(release);
-            if let Ok(Ok(Err(error))) = ended.recv() {
-                print_note(error.below(headline));
-            }
-        });
-        Ok((url, hold))
+    /// `subscriber` has subscribed, and `counts` were read, before `holder` entered the marker.
+    pub(super) fn new(
+        server: ExistingServer,
+        number: u16,
+        holder: LeaseHolder,
+        subscriber: Connection,
+        counts: CommandCounts,
+        lock: LocalLock,
+    ) -> Self {
+        Self {
+            server,
+            number,
+            name: lease_name(number),
+            holder,
+            state: LeaseState::Unbroken { subscriber },
+            marker_connection: None,
+            counts,
+            _lock: lock,
+        }
     }
 
-    async fn wait(server: Url, versions: Versions) -> Result<Self> {
-        let began = Instant::now();
-        let attempt = || {
-            let server = server.clone();
-            async move {
-                match unblocked(move || Self::take(&server, versions, began)).await {
-                    Ok(Some(lease)) => Ok(Attempt::Taken(Box::new(lease))),
-                    Err(error) => Ok(Attempt::Failed(error)),
-                    Ok(None) => Err(format!("all empty databases of `{URL}` are in use")),
-                }
-            }
+    /// Keeps the lease until the sender of `released` is dropped, and then ends it.
+    pub(super) fn hold_until(mut self, released: &Receiver<()>) -> Result<(), SkippedFlush> {
+        while released.recv_timeout(HEARTBEAT) == Err(RecvTimeoutError::Timeout) {
+            self.renew();
+        }
+        self.renew();
+
+        let Err(cause) = self.flush() else {
+            return Ok(());
         };
-        match crate::eventually(LONGEST_WAIT, attempt)
-            .await
-            .with_kind(ErrorKind::Database)?
+        let is_released = self.leave_marker().is_ok_and(|has_keys| !has_keys);
+        Err(SkippedFlush { cause, is_released })
+    }
+
+    /// Ends the lease without a flush.
+    pub(super) fn withdraw(self) -> Result {
+        self.leave_marker().map(drop)
+    }
+
+    /// Notices a break, and restores what tells other runs that the database is in use.
+    fn renew(&mut self) {
+        if let LeaseState::Unbroken { subscriber } = &mut self.state
+            && subscriber.command(&["PING"]).is_err()
         {
-            Attempt::Taken(lease) => Ok(*lease),
-            Attempt::Failed(error) => Err(error),
+            self.mark_broken(CONNECTION_LOST);
+        }
+
+        let renewed = match self.renew_marker() {
+            // The server may only have closed the old connection.
+            Err(error) if error.kind() == ErrorKind::Connection => self.renew_marker(),
+            renewed => renewed,
+        };
+        if renewed.is_err() {
+            // The next heartbeat tries again, and the flush has its own check.
+            return;
+        }
+
+        if let LeaseState::Broken { presence, .. } = &mut self.state {
+            let ping = presence.as_mut().map(|client| client.command(&["PING"]));
+            if !matches!(ping, Some(Ok(_))) {
+                *presence = self.server.connect(self.number).ok();
+            }
         }
     }
 
-    /// Returns `None` if a database may become free.
-    fn take(server: &Url, versions: Versions, waiting_since: Instant) -> Result<Option<Self>> {
-        let own_number = match server.database.trim_matches('/') {
-            "" => 0,
-            number => number.parse().map_err(|_| {
-                ErrorKind::InvalidInput
-                    .error(format!("cannot use `{URL}`: its database is not a number"))
-            })?,
+    fn renew_marker(&mut self) -> Result {
+        let mut connection = match self.marker_connection.take() {
+            Some(connection) => connection,
+            None => self.server.connect(0)?,
         };
 
-        let mut connections = Search::open(server, versions)?;
-        match connections.find(own_number)? {
-            Found::Free(number) => {
-                let url = server.with_database(&number);
-                let mut lease = Self { url, connections };
-                lease.record_time();
-                Ok(Some(lease))
+        let marker = LeaseMarker::parse(&connection.command(&["GET", &self.name])?);
+        if marker.has_other_than(&self.holder) {
+            self.mark_broken(MARKER_CHANGED);
+        }
+        if !marker.contains(&self.holder) {
+            // After `FLUSHALL`, the subscription has kept other tests out. Any other removal may be
+            // that of a user who has freed the database.
+            let flushall = CommandCounts::read(&mut connection)?.flushall;
+            if flushall <= self.counts.flushall {
+                self.mark_broken(MARKER_CHANGED);
             }
-            Found::Busy { with_clients } => {
-                if !with_clients.is_empty() && waiting_since.elapsed() > SILENT_WAIT {
-                    note_clients(&with_clients);
-                }
-                Ok(None)
-            }
+            let word = format!(" {}", self.holder.as_str());
+            connection.command(&["APPEND", &self.name, &word])?;
+            self.counts.flushall = flushall;
+        }
+
+        self.marker_connection = Some(connection);
+        Ok(())
+    }
+
+    fn mark_broken(&mut self, reason: &'static str) {
+        if matches!(self.state, LeaseState::Unbroken { .. }) {
+            self.state = LeaseState::Broken {
+                reason,
+                presence: None,
+            };
         }
     }
 
-    /// Keeps the lease until the sender of `released` is dropped, and then flushes the database.
-    fn hold_until(mut self, released: &Receiver<()>) -> Result {
-        let subscription = self.beat_until(released);
-        let mut connection = Connection::open(&self.url)?;
-        // Without the subscription, the database may belong to another test by now.
-        let flushed = subscription.and_then(|()| connection.command(&["FLUSHDB"]).map(drop));
+    /// Empties the database and removes the marker, both only if the lease has never broken.
+    fn flush(&mut self) -> Result {
+        let subscriber = match &mut self.state {
+            LeaseState::Unbroken { subscriber } => subscriber,
+            LeaseState::Broken { reason, .. } => return Err(broken_lease(reason)),
+        };
 
-        // The key must go in either case, or a running test would look like a killed one.
-        connection.command(&["SELECT", "0"])?;
-        // A server that forbids this has also forbidden to write the key.
-        let _ = connection.request(&["DEL", &lease_name(&self.url.database)])?;
-        flushed
-    }
+        // A subscriber can send no other commands. Without a substitute, a waiting test would
+        // conclude that the keys stay.
+        let mut substitute = self.server.connect(0)?;
+        substitute.command(&["SUBSCRIBE", &self.name])?;
+        subscriber.command(&["UNSUBSCRIBE", &self.name])?;
 
-    /// Fails as soon as the subscription has ended.
-    fn beat_until(&mut self, released: &Receiver<()>) -> Result {
-        loop {
-            let wait = released.recv_timeout(HEARTBEAT);
-            self.connections.subscriber.command(&["PING"])?;
-            if wait != Err(RecvTimeoutError::Timeout) {
-                return Ok(());
-            }
-            self.record_time();
+        subscriber.command(&["WATCH", &self.name])?;
+        let marker = LeaseMarker::parse(&subscriber.command(&["GET", &self.name])?);
+        if marker.is_empty() || marker.has_other_than(&self.holder) {
+            return Err(broken_lease(MARKER_CHANGED));
         }
+        if CommandCounts::read(subscriber)?.swapdb != self.counts.swapdb {
+            return Err(broken_lease(DATABASES_SWAPPED));
+        }
+
+        subscriber.command(&["SELECT", &self.number.to_string()])?;
+        subscriber
+            .transaction(&[&["FLUSHDB"], &["SELECT", "0"], &["DEL", &self.name]])?
+            .ok_or_else(|| broken_lease(MARKER_CHANGED))?;
+
+        // The next test must not find the subscription. After an error, it has ended anyway.
+        let _ = substitute.command(&["UNSUBSCRIBE", &self.name]);
+        Ok(())
     }
 
-    fn record_time(&mut self) {
-        let asker = &mut self.connections.asker;
-        let key = lease_name(&self.url.database);
-        // Without the key, the only loss is that nobody reclaims the database after a kill.
-        let _ = search::time(asker).and_then(|now| asker.command(&["SET", &key, &now.to_string()]));
+    /// Removes this test from the marker. Returns whether the database has keys.
+    fn leave_marker(&self) -> Result<bool> {
+        let mut connection = self.server.connect(0)?;
+        for _ in 0..MAX_MARKER_UPDATES {
+            connection.command(&["WATCH", &self.name])?;
+            let mut marker = LeaseMarker::parse(&connection.command(&["GET", &self.name])?);
+            marker.remove(&self.holder);
+            let has_keys = connection.has_keys(self.number)?;
+            if has_keys {
+                marker.add_ended_test();
+            }
+
+            let replies = if marker.is_empty() {
+                connection.transaction(&[&["DEL", &self.name]])?
+            } else {
+                connection.transaction(&[&["SET", &self.name, &marker.to_string()]])?
+            };
+            if replies.is_some() {
+                return Ok(has_keys);
+            }
+        }
+        Err(ErrorKind::Database.error(format!("the key `{}` keeps changing", self.name)))
     }
 }
 
-fn note_clients(numbers: &[String]) {
-    static NOTED: Once = Once::new();
-    NOTED.call_once(|| {
-        print_note(format!(
-            "a test waits for a database of `{URL}`, because these still have clients: {}; close \
-             the connections of each test at its end",
-            numbers.join(", ")
-        ));
-    });
+fn broken_lease(reason: &str) -> Error {
+    ErrorKind::Database.error(format!("the lease has broken: {reason}"))
 }

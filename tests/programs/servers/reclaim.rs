@@ -1,10 +1,9 @@
-//! What a run does with the leftovers of other runs on existing servers.
+//! What a run does with the leftovers of other runs on an existing PostgreSQL server.
 
 use std::process::Command;
 
 use peer::prelude::*;
-use peer::servers::{Server, redis};
-use support::installed::installed;
+use peer::servers::Server;
 use support::*;
 
 use super::{kill_self, postgres, whole_run};
@@ -67,58 +66,5 @@ async fn only_the_databases_of_ended_runs_are_dropped() -> peer::Result {
 
     live.input("\n")?;
     assert_eq!(live.gone().await, Reason::Exited(0));
-    Ok(())
-}
-
-#[peer_test]
-#[ignore = "run by another test"]
-async fn driven_redis() -> peer::Result {
-    let db = redis().database().await?;
-    assert_eq!(db.command(["INCR", "count"]).await?, "1");
-    if variable("END") == "killed" {
-        kill_self();
-    }
-    Ok(())
-}
-
-#[peer_test(timetrap = "off")]
-async fn an_abandoned_lease_is_reclaimed_unless_its_keys_were_used() -> peer::Result {
-    installed("redis-server", "redis-server");
-    let server = redis().setting("databases", 2).database().await?;
-    let run = |end: &str| {
-        let mut test = driven!("driven_redis");
-        whole_run(test.env("PEER_REDIS_URL", server.url()).env("END", end))
-    };
-    let keyspace = || server.command(["INFO", "keyspace"]);
-
-    run("killed");
-    says(keyspace().await?, &["db1:keys=1"]);
-    run("passes").passed();
-    assert!(!keyspace().await?.contains("keys="));
-
-    // The key is now younger than the end of the lease.
-    run("killed");
-    server.command(["DECRBY", "peer:lease:1", "60"]).await?;
-    run("passes").failed().says(&["has no empty database"]);
-    says(keyspace().await?, &["db1:keys=1"]);
-    Ok(())
-}
-
-#[peer_test(timetrap = "3m")]
-async fn a_wait_for_the_clients_of_redis_says_why() -> peer::Result {
-    installed("redis-server", "redis-server");
-    let server = redis().setting("databases", 2).database().await?;
-    let client = ct_peer!({
-        program: installed("redis-cli", "redis-tools"),
-        args: ["-p", server.port(), "-n", "1", "SUBSCRIBE", "news"],
-        ready: Ready::Line("news"),
-    })
-    .await?;
-
-    let mut test = driven!("driven_redis", unhurried);
-    let test = ct_peer!(test.env("PEER_REDIS_URL", server.url()).env("END", "")).await?;
-    test.wait_for_line("these still have clients: 1;").await?;
-    client.stop().await?;
-    assert_eq!(test.gone().await, Reason::Exited(0));
     Ok(())
 }

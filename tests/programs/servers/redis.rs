@@ -1,10 +1,12 @@
 //! Redis databases, on own servers and on one that `PEER_REDIS_URL` names.
 
+use std::path::PathBuf;
+
 use peer::prelude::*;
-use support::installed::installed;
+use support::installed::{installed, skip_unavailable};
 use support::*;
 
-use super::whole_run;
+use super::{directory, whole_run};
 
 fn redis() -> peer::servers::Redis {
     installed("redis-server", "redis-server");
@@ -75,6 +77,8 @@ async fn runs_take_turns_with_the_only_free_database() -> peer::Result {
     let start = |()| {
         let mut tests = driven!("driven");
         tests.env("PEER_REDIS_URL", server.url().replace("/0", "/4/"));
+        // Like runs on different machines, they share no lock file.
+        tests.env("TMPDIR", directory(&[]));
         std::thread::spawn(move || whole_run(&mut tests))
     };
     // Database 1 is still free, but 3 is higher.
@@ -97,6 +101,28 @@ async fn runs_take_turns_with_the_only_free_database() -> peer::Result {
         .unwrap()
         .failed()
         .says(&["has no empty database"]);
+    Ok(())
+}
+
+#[peer_test(timetrap = "off")]
+async fn version_8_passes_the_tests_of_leases() -> peer::Result {
+    let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
+    let cache = cache.unwrap_or_else(|| std::env::home_dir().unwrap().join(".cache"));
+    let bin = cache.join("peer-redis-8/bin");
+    if !bin.exists() {
+        skip_unavailable(format!("{} is missing; see .ci/install.sh", bin.display()));
+    }
+
+    let mut tests = std::process::Command::new(std::env::current_exe()?);
+    without_harness(&mut tests)
+        .args(["--nocapture", "::redis_leases::", "::redis_storm::"])
+        .env("PEER_REDIS_BIN", bin);
+    let ran = run(&mut tests).passed();
+    ran.says(&["storms with Redis 8."]);
+    println!(
+        "{}",
+        runs::lines_with(&ran.text(), &["storms with"]).concat()
+    );
     Ok(())
 }
 

@@ -22,7 +22,7 @@ const RUN_LIMIT: Duration = Duration::from_secs(60 * 60);
 const SCALED_RUN_LIMIT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The variables that make tests longer.
-const SCALES: [&str; 12] = [
+const SCALES: [&str; 13] = [
     "CLOCK_STARTS",
     "DISK_ROUNDS",
     "DISK_STATES",
@@ -34,6 +34,7 @@ const SCALES: [&str; 12] = [
     "NETWORK_ROUNDS",
     "PEER_TIMETRAP_FACTOR",
     "READ_ROUNDS",
+    "REDIS_STORMS",
     "SURVIVAL_ROUNDS",
 ];
 

@@ -1,0 +1,137 @@
+//! The server that `PEER_REDIS_URL` names.
+
+use std::net::SocketAddr;
+
+use super::connection::Connection;
+use super::marker::lease_name;
+use crate::servers::blocking::unblocked;
+use crate::servers::error::{ErrorKind, Result};
+use crate::servers::url::Url;
+use crate::servers::versions::{Versions, major};
+
+pub(super) const URL: &str = "PEER_REDIS_URL";
+
+#[derive(Clone)]
+pub(super) struct ExistingServer {
+    url: Url,
+    /// Unlike the URL, it is usually the same for each name of the host.
+    pub(super) address: SocketAddr,
+    /// The databases that tests may lease, in the order in which they try them.
+    pub(super) databases: Vec<u16>,
+    /// The name of the server's command-line client.
+    client_program: &'static str,
+}
+
+impl ExistingServer {
+    /// Checks the version of the server, and counts its databases.
+    pub(super) async fn examine(url: Url, versions: Versions) -> Result<Self> {
+        let url_database = match url.database.trim_matches('/') {
+            "" => 0,
+            number => number.parse().map_err(|_| {
+                ErrorKind::InvalidInput
+                    .error(format!("cannot use `{URL}`: its database is not a number"))
+            })?,
+        };
+
+        unblocked(move || {
+            let mut connection = Connection::open(&url.with_database("0"))?;
+            let info = connection.command(&["INFO", "server"])?;
+            versions.check(URL, version(&info))?;
+
+            let address = connection.address().map_err(|error| {
+                ErrorKind::Connection.io_error(format!("cannot connect to {url}"), error)
+            })?;
+            let databases = (1..=highest_number(&mut connection)?)
+                .rev()
+                .filter(|number| *number != url_database)
+                .collect();
+            let client_program = if info.contains("valkey_version:") {
+                "valkey-cli"
+            } else {
+                "redis-cli"
+            };
+            Ok(Self {
+                url,
+                address,
+                databases,
+                client_program,
+            })
+        })
+        .await
+    }
+
+    pub(super) fn database_url(&self, number: u16) -> Url {
+        self.url.with_database(&number.to_string())
+    }
+
+    pub(super) fn connect(&self, number: u16) -> Result<Connection> {
+        Connection::open(&self.database_url(number))
+    }
+
+    /// Returns the shell command that empties a database and removes its marker.
+    pub(super) fn command_to_free(&self, number: u16) -> String {
+        let host = quote_for_shell(&self.url.host);
+        let mut client = format!("{} -h {host} -p {}", self.client_program, self.url.port());
+        if !self.url.password.is_empty() {
+            if !self.url.user.is_empty() {
+                client += &format!(" --user {}", quote_for_shell(&self.url.user));
+            }
+            client += " --askpass";
+        }
+        // In the other order, a test could take the database between the two commands.
+        let marker = lease_name(number);
+        format!("{client} -n {number} FLUSHDB && {client} DEL {marker}")
+    }
+}
+
+/// How often the server has run the commands that affect other databases than the selected one.
+#[derive(Clone, Copy)]
+pub(super) struct CommandCounts {
+    pub(super) flushall: u64,
+    pub(super) swapdb: u64,
+}
+
+impl CommandCounts {
+    pub(super) fn read(connection: &mut Connection) -> Result<Self> {
+        let statistics = connection.command(&["INFO", "commandstats"])?;
+        let calls = |command: &str| {
+            let (_, rest) = statistics.split_once(&format!("cmdstat_{command}:calls="))?;
+            rest.split(',').next()?.parse().ok()
+        };
+        Ok(Self {
+            flushall: calls("flushall").unwrap_or(0),
+            swapdb: calls("swapdb").unwrap_or(0),
+        })
+    }
+}
+
+/// A binary search, because many servers forbid `CONFIG GET`.
+fn highest_number(connection: &mut Connection) -> Result<u16> {
+    let mut highest = 0_u16;
+    for bit in (0..u16::BITS).rev() {
+        let number = highest | (1 << bit);
+        let selected = connection.request(&["SELECT", &number.to_string()])?;
+        if selected.is_ok() {
+            highest = number;
+        }
+    }
+    // Until the server has noticed the end of this connection, it would count as a client.
+    connection.command(&["SELECT", "0"])?;
+    Ok(highest)
+}
+
+/// Valkey also reports the version of Redis that it is compatible with.
+fn version(info: &str) -> u32 {
+    ["valkey_version:", "redis_version:"]
+        .iter()
+        .find_map(|key| major(info.split_once(key)?.1))
+        .unwrap_or_default()
+}
+
+fn quote_for_shell(word: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
+    if word.chars().all(is_plain) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
