@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use super::existing::{ExistingServer, URL};
+use super::existing::{ExistingServer, URL_VARIABLE};
 use super::handles::{RedisDatabase, RedisServer};
 use super::test_lease::lease_for_test;
 use crate::servers::error::{Error, ErrorKind, WithKind};
@@ -19,7 +19,7 @@ use crate::servers::url::Url;
 use crate::servers::versions::Versions;
 use crate::{Peer, Ready, StartOptions};
 
-const REDIS: Product = Product {
+const REDIS_PRODUCT: Product = Product {
     name: "Redis or Valkey",
     bin_variable: "PEER_REDIS_BIN",
     places: &[
@@ -157,7 +157,7 @@ impl Redis {
     /// Fails if an option is refused, the program is missing, the server does not start, or an
     /// existing server has no free database.
     pub async fn database(self) -> Result<RedisDatabase, Error> {
-        let Some(server) = Url::of_variable(URL, &["redis", "valkey"])? else {
+        let Some(server) = Url::of_variable(URL_VARIABLE, &["redis", "valkey"])? else {
             let (peer, url) = self.launch(StartOptions::new(), "").await?;
             return Ok(RedisDatabase::new(url, Hold::default(), Some(peer)));
         };
@@ -165,7 +165,7 @@ impl Redis {
             ("setting", !self.settings.all().is_empty()),
             ("options", !self.edits.is_empty()),
         ];
-        refuse_for_existing(URL, &options)?;
+        refuse_for_existing(URL_VARIABLE, &options)?;
         let server = ExistingServer::examine(server, self.versions).await?;
         lease_for_test(server).await
     }
@@ -185,7 +185,7 @@ impl Redis {
     }
 
     async fn launch(mut self, base: StartOptions, defaults: &str) -> Result<(Peer, Url), Error> {
-        self.settings.check(objection)?;
+        self.settings.check(reason_to_refuse_setting)?;
         let program = find_redis(package_directory(), self.versions)
             .await
             .with_kind(ErrorKind::NotInstalled)?;
@@ -241,7 +241,7 @@ fn write_configuration(text: &str) -> Result<PathBuf, Error> {
 }
 
 /// Says why the user cannot have this setting.
-fn objection(name: &str, value: &str) -> Option<&'static str> {
+fn reason_to_refuse_setting(name: &str, value: &str) -> Option<&'static str> {
     match (name, value) {
         ("bind", _) => Some("the server listens only on loopback, and in the test's network"),
         ("dir", _) => Some("the server stays in its own directory"),
@@ -271,6 +271,8 @@ async fn find_redis(package: PathBuf, versions: Versions) -> Result<Program, Err
         "run `apt-get install redis-server`, `dnf install valkey`, `brew install redis` or \
          `conda install -c conda-forge redis-server{conda}`"
     );
-    let programs = REDIS.programs(&["redis-server", "valkey-server"]);
-    Ok(REDIS.choose(programs, versions, &package, &help)?.program)
+    let programs = REDIS_PRODUCT.programs(&["redis-server", "valkey-server"]);
+    Ok(REDIS_PRODUCT
+        .choose(programs, versions, &package, &help)?
+        .program)
 }

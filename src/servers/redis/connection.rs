@@ -5,18 +5,18 @@ use std::io::{self, BufReader, Write};
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
-use super::reply::{Reply, read_reply};
+use super::reply::{RedisReply, read_reply};
 use crate::servers::error::{ErrorKind, Result};
 use crate::servers::url::Url;
 
-const LIMIT: Duration = Duration::from_secs(60);
+const IO_TIME_LIMIT: Duration = Duration::from_secs(60);
 
-pub(super) struct Connection(BufReader<TcpStream>);
+pub(super) struct RedisConnection(BufReader<TcpStream>);
 
-impl Connection {
+impl RedisConnection {
     /// Connects, logs in, and selects the URL's database.
     pub(super) fn open(url: &Url) -> Result<Self> {
-        let stream = connect(url).map_err(|error| {
+        let stream = connect_to_any_address(url).map_err(|error| {
             ErrorKind::Connection.io_error(format!("cannot connect to {url}"), error)
         })?;
         let mut connection = Self(BufReader::new(stream));
@@ -72,7 +72,7 @@ impl Connection {
         self.0.get_ref().peer_addr()
     }
 
-    pub(super) fn request(&mut self, words: &[&str]) -> Result<Reply> {
+    pub(super) fn request(&mut self, words: &[&str]) -> Result<RedisReply> {
         let Some(name) = words.first() else {
             return Err(ErrorKind::InvalidInput.error("the command is empty"));
         };
@@ -91,13 +91,13 @@ impl Connection {
     }
 }
 
-fn connect(url: &Url) -> io::Result<TcpStream> {
+fn connect_to_any_address(url: &Url) -> io::Result<TcpStream> {
     let mut last_error = io::ErrorKind::AddrNotAvailable.into();
     for address in (url.host.as_str(), url.port()).to_socket_addrs()? {
-        match TcpStream::connect_timeout(&address, LIMIT) {
+        match TcpStream::connect_timeout(&address, IO_TIME_LIMIT) {
             Ok(stream) => {
-                stream.set_read_timeout(Some(LIMIT))?;
-                stream.set_write_timeout(Some(LIMIT))?;
+                stream.set_read_timeout(Some(IO_TIME_LIMIT))?;
+                stream.set_write_timeout(Some(IO_TIME_LIMIT))?;
                 return Ok(stream);
             }
             Err(error) => last_error = error,

@@ -2,14 +2,14 @@
 
 use std::net::SocketAddr;
 
-use super::connection::Connection;
+use super::connection::RedisConnection;
 use super::marker::lease_name;
 use crate::servers::blocking::unblocked;
 use crate::servers::error::{ErrorKind, Result};
 use crate::servers::url::Url;
 use crate::servers::versions::{Versions, major};
 
-pub(super) const URL: &str = "PEER_REDIS_URL";
+pub(super) const URL_VARIABLE: &str = "PEER_REDIS_URL";
 
 #[derive(Clone)]
 pub(super) struct ExistingServer {
@@ -28,20 +28,21 @@ impl ExistingServer {
         let url_database = match url.database.trim_matches('/') {
             "" => 0,
             number => number.parse().map_err(|_| {
-                ErrorKind::InvalidInput
-                    .error(format!("cannot use `{URL}`: its database is not a number"))
+                ErrorKind::InvalidInput.error(format!(
+                    "cannot use `{URL_VARIABLE}`: its database is not a number"
+                ))
             })?,
         };
 
         unblocked(move || {
-            let mut connection = Connection::open(&url.with_database("0"))?;
+            let mut connection = RedisConnection::open(&url.with_database("0"))?;
             let info = connection.command(&["INFO", "server"])?;
-            versions.check(URL, version(&info))?;
+            versions.check(URL_VARIABLE, parse_major_version(&info))?;
 
             let address = connection.address().map_err(|error| {
                 ErrorKind::Connection.io_error(format!("cannot connect to {url}"), error)
             })?;
-            let databases = (1..=highest_number(&mut connection)?)
+            let databases = (1..=find_highest_database(&mut connection)?)
                 .rev()
                 .filter(|number| *number != url_database)
                 .collect();
@@ -64,8 +65,8 @@ impl ExistingServer {
         self.url.with_database(&number.to_string())
     }
 
-    pub(super) fn connect(&self, number: u16) -> Result<Connection> {
-        Connection::open(&self.database_url(number))
+    pub(super) fn connect(&self, number: u16) -> Result<RedisConnection> {
+        RedisConnection::open(&self.database_url(number))
     }
 
     /// Returns the shell command that empties a database and removes its marker.
@@ -92,7 +93,7 @@ pub(super) struct CommandCounts {
 }
 
 impl CommandCounts {
-    pub(super) fn read(connection: &mut Connection) -> Result<Self> {
+    pub(super) fn read(connection: &mut RedisConnection) -> Result<Self> {
         let statistics = connection.command(&["INFO", "commandstats"])?;
         let calls = |command: &str| {
             let (_, rest) = statistics.split_once(&format!("cmdstat_{command}:calls="))?;
@@ -106,7 +107,7 @@ impl CommandCounts {
 }
 
 /// A binary search, because many servers forbid `CONFIG GET`.
-fn highest_number(connection: &mut Connection) -> Result<u16> {
+fn find_highest_database(connection: &mut RedisConnection) -> Result<u16> {
     let mut highest = 0_u16;
     for bit in (0..u16::BITS).rev() {
         let number = highest | (1 << bit);
@@ -121,7 +122,7 @@ fn highest_number(connection: &mut Connection) -> Result<u16> {
 }
 
 /// Valkey also reports the version of Redis that it is compatible with.
-fn version(info: &str) -> u32 {
+fn parse_major_version(info: &str) -> u32 {
     ["valkey_version:", "redis_version:"]
         .iter()
         .find_map(|key| major(info.split_once(key)?.1))

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::connection::Connection;
+use super::connection::RedisConnection;
 use crate::Peer;
 use crate::servers::blocking::unblocked;
 use crate::servers::error::Error;
@@ -72,7 +72,7 @@ impl RedisDatabase {
             .collect();
         unblocked(move || {
             let words: Vec<&str> = words.iter().map(String::as_str).collect();
-            Connection::open(&url)?.command(&words)
+            RedisConnection::open(&url)?.command(&words)
         })
         .await
     }

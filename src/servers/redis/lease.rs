@@ -16,7 +16,7 @@
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-use super::connection::Connection;
+use super::connection::RedisConnection;
 use super::existing::{CommandCounts, ExistingServer};
 use super::local_lock::LocalLock;
 use super::marker::{LeaseHolder, LeaseMarker, lease_name};
@@ -24,7 +24,7 @@ use crate::servers::error::{Error, ErrorKind, Result};
 
 /// How often a test checks its lease. After a restart of the server, its marker may be missing for
 /// that long.
-const HEARTBEAT: Duration = Duration::from_millis(100);
+const LEASE_RENEWAL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How often a test tries to leave a marker that other tests are changing.
 const MAX_MARKER_UPDATES: usize = 10;
@@ -33,7 +33,7 @@ const CONNECTION_LOST: &str = "its connection to the server has ended";
 const MARKER_CHANGED: &str = "another test or client has changed its key in database 0";
 const DATABASES_SWAPPED: &str = "a client has run `SWAPDB`";
 
-pub(super) struct Lease {
+pub(super) struct DatabaseLease {
     server: ExistingServer,
     pub(super) number: u16,
     /// The name of the channel and of the marker.
@@ -41,7 +41,7 @@ pub(super) struct Lease {
     holder: LeaseHolder,
     state: LeaseState,
     /// The connection that checks the marker. Its loss does not break the lease.
-    marker_connection: Option<Connection>,
+    marker_connection: Option<RedisConnection>,
     /// `swapdb` is the count at the start, and `flushall` that before the marker was last written.
     counts: CommandCounts,
     _lock: LocalLock,
@@ -49,12 +49,12 @@ pub(super) struct Lease {
 
 enum LeaseState {
     Unbroken {
-        subscriber: Connection,
+        subscriber: RedisConnection,
     },
     Broken {
         reason: &'static str,
         /// A client of the database, which shows other machines that the test is alive.
-        presence: Option<Connection>,
+        presence: Option<RedisConnection>,
     },
 }
 
@@ -65,13 +65,13 @@ pub(super) struct SkippedFlush {
     pub(super) is_released: bool,
 }
 
-impl Lease {
+impl DatabaseLease {
     /// `subscriber` has subscribed, and `counts` were read, before `holder` entered the marker.
     pub(super) fn new(
         server: ExistingServer,
         number: u16,
         holder: LeaseHolder,
-        subscriber: Connection,
+        subscriber: RedisConnection,
         counts: CommandCounts,
         lock: LocalLock,
     ) -> Self {
@@ -89,7 +89,7 @@ impl Lease {
 
     /// Keeps the lease until the sender of `released` is dropped, and then ends it.
     pub(super) fn hold_until(mut self, released: &Receiver<()>) -> Result<(), SkippedFlush> {
-        while released.recv_timeout(HEARTBEAT) == Err(RecvTimeoutError::Timeout) {
+        while released.recv_timeout(LEASE_RENEWAL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             self.renew();
         }
         self.renew();

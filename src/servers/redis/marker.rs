@@ -14,7 +14,7 @@ use rustix::system::uname;
 
 use super::local_lock::LockId;
 
-const ENDED: &str = "ended";
+const ENDED_TEST_WORD: &str = "ended";
 
 /// The name of the marker, and of the channel of the lease.
 pub(super) fn lease_name(number: u16) -> String {
@@ -55,7 +55,7 @@ impl LeaseHolder {
     fn has_ended(&self, own_lock: Option<LockId>) -> bool {
         let is_time_of_earlier_release = self.0.parse::<u64>().is_ok();
         let had_own_lock = own_lock.is_some_and(|lock| self.0.ends_with(&format!("/{lock}")));
-        self.0 == ENDED || is_time_of_earlier_release || had_own_lock
+        self.0 == ENDED_TEST_WORD || is_time_of_earlier_release || had_own_lock
     }
 }
 
@@ -92,7 +92,7 @@ impl LeaseMarker {
 
     /// Records that a test has left keys. Another test in the same database then does not flush it.
     pub(super) fn add_ended_test(&mut self) {
-        self.0.push(LeaseHolder(ENDED.to_owned()));
+        self.0.push(LeaseHolder(ENDED_TEST_WORD.to_owned()));
     }
 }
 

@@ -3,10 +3,10 @@
 use std::io::{self, BufRead, ErrorKind, Read};
 
 /// The values of a reply, one on each line, or the server's error.
-pub(super) type Reply = Result<String, String>;
+pub(super) type RedisReply = Result<String, String>;
 
 /// Reads one reply of RESP 2, and flattens its arrays.
-pub(super) fn read_reply(input: &mut dyn BufRead) -> io::Result<Reply> {
+pub(super) fn read_reply(input: &mut dyn BufRead) -> io::Result<RedisReply> {
     let mut values = Vec::new();
     let mut missing = 1_u64;
     let mut is_error = false;

@@ -1,20 +1,20 @@
 //! Finds a free database of an existing server, and begins its lease.
 
 use super::availability::{DatabaseFacts, UnavailableDatabases, UnavailableReason};
-use super::connection::Connection;
+use super::connection::RedisConnection;
 use super::existing::{CommandCounts, ExistingServer};
-use super::lease::Lease;
+use super::lease::DatabaseLease;
 use super::local_lock::{LocalLock, LockState};
 use super::marker::{LeaseHolder, LeaseMarker, lease_name};
 use crate::servers::error::{ErrorKind, Result};
 
 pub(super) enum SearchResult {
-    Leased(Box<Lease>),
+    Leased(Box<DatabaseLease>),
     NoneFree(UnavailableDatabases),
 }
 
 /// Tries each database once. It skips those for which `known_reason` has an answer.
-pub(super) fn search(
+pub(super) fn lease_free_database(
     server: &ExistingServer,
     known_reason: impl Fn(u16) -> Option<UnavailableReason>,
 ) -> Result<SearchResult> {
@@ -35,9 +35,9 @@ pub(super) fn search(
 
 fn try_lease(
     server: &ExistingServer,
-    connection: &mut Connection,
+    connection: &mut RedisConnection,
     number: u16,
-) -> Result<Result<Lease, UnavailableReason>> {
+) -> Result<Result<DatabaseLease, UnavailableReason>> {
     let name = lease_name(number);
     if count_subscribers(connection, &name)? > 0 {
         return Ok(Err(UnavailableReason::Leased));
@@ -61,7 +61,7 @@ fn try_lease(
     }
 
     // Any time may have passed since the first look, so the lease needs its own.
-    let lease = Lease::new(server.clone(), number, holder, subscriber, counts, lock);
+    let lease = DatabaseLease::new(server.clone(), number, holder, subscriber, counts, lock);
     if connection.has_keys(number)? {
         lease.withdraw()?;
         return Ok(Err(UnavailableReason::HasUnknownKeys));
@@ -69,13 +69,17 @@ fn try_lease(
     Ok(Ok(lease))
 }
 
-fn count_subscribers(connection: &mut Connection, channel: &str) -> Result<u64> {
+fn count_subscribers(connection: &mut RedisConnection, channel: &str) -> Result<u64> {
     let reply = connection.command(&["PUBSUB", "NUMSUB", channel])?;
     let count = reply.lines().last().and_then(|count| count.parse().ok());
     count.ok_or_else(|| ErrorKind::Statement.error("`PUBSUB NUMSUB` returns no number"))
 }
 
-fn read_facts(connection: &mut Connection, number: u16, lock: LockState) -> Result<DatabaseFacts> {
+fn read_facts(
+    connection: &mut RedisConnection,
+    number: u16,
+    lock: LockState,
+) -> Result<DatabaseFacts> {
     let name = lease_name(number);
     // Without a transaction, the keys of a short lease could look like abandoned ones.
     let replies = connection.transaction(&[
@@ -103,7 +107,7 @@ fn read_facts(connection: &mut Connection, number: u16, lock: LockState) -> Resu
 
 /// Makes `holder` the only one in the marker `name`. Returns `false` if that is no longer `seen`.
 fn replace_marker(
-    connection: &mut Connection,
+    connection: &mut RedisConnection,
     name: &str,
     seen: &LeaseMarker,
     holder: &LeaseHolder,

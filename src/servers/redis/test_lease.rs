@@ -5,16 +5,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::Duration;
 
 use super::availability::{UnavailableDatabases, UnavailableReason};
-use super::existing::{ExistingServer, URL};
+use super::existing::{ExistingServer, URL_VARIABLE};
 use super::handles::RedisDatabase;
-use super::lease::{Lease, SkippedFlush};
-use super::search::{SearchResult, search};
+use super::lease::{DatabaseLease, SkippedFlush};
+use super::search::{SearchResult, lease_free_database};
 use crate::servers::blocking::{self, Pending, in_background, unblocked};
 use crate::servers::error::{Error, ErrorKind, Result, WithKind, print_note};
 use crate::servers::hold::Hold;
 
 /// How long a test waits for a database.
-const LONGEST_WAIT: Duration = Duration::from_secs(600);
+const MAX_WAIT_FOR_DATABASE: Duration = Duration::from_secs(600);
 
 /// The leases of this process, by the URL of their database. A test must not wait for its own.
 static LEASE_OWNERS: Mutex<BTreeMap<String, LeaseOwner>> = Mutex::new(BTreeMap::new());
@@ -28,8 +28,8 @@ enum LeaseOwner {
 }
 
 /// The result of one attempt to take a database, unless the test has to wait.
-enum Attempt {
-    Taken(Box<Lease>),
+enum LeaseAttempt {
+    Taken(Box<DatabaseLease>),
     Failed(Error),
 }
 
@@ -68,29 +68,31 @@ pub(super) async fn lease_for_test(server: ExistingServer) -> Result<RedisDataba
     Ok(RedisDatabase::new(url, hold, None))
 }
 
-async fn wait_for_lease(server: &ExistingServer, test: &str) -> Result<Box<Lease>> {
+async fn wait_for_lease(server: &ExistingServer, test: &str) -> Result<Box<DatabaseLease>> {
     let notes = Mutex::new(None);
     let attempt = || async {
         let unavailable = match search_for_test(server.clone(), test.to_owned()).await {
-            Ok(SearchResult::Leased(lease)) => return Ok(Attempt::Taken(lease)),
+            Ok(SearchResult::Leased(lease)) => return Ok(LeaseAttempt::Taken(lease)),
             Ok(SearchResult::NoneFree(unavailable)) => unavailable,
-            Err(error) => return Ok(Attempt::Failed(error)),
+            Err(error) => return Ok(LeaseAttempt::Failed(error)),
         };
         if !unavailable.may_become_free() {
-            return Ok(Attempt::Failed(no_free_database(server, &unavailable)));
+            return Ok(LeaseAttempt::Failed(no_free_database(server, &unavailable)));
         }
 
         lock(&notes)
             .get_or_insert_with(|| WaitNotes::start(test, &unavailable))
             .update(&unavailable);
-        Err(format!("no database of `{URL}` is free:{unavailable}"))
+        Err(format!(
+            "no database of `{URL_VARIABLE}` is free:{unavailable}"
+        ))
     };
-    match crate::eventually(LONGEST_WAIT, attempt)
+    match crate::eventually(MAX_WAIT_FOR_DATABASE, attempt)
         .await
         .with_kind(ErrorKind::Database)?
     {
-        Attempt::Taken(lease) => Ok(lease),
-        Attempt::Failed(error) => Err(error),
+        LeaseAttempt::Taken(lease) => Ok(lease),
+        LeaseAttempt::Failed(error) => Err(error),
     }
 }
 
@@ -104,15 +106,15 @@ async fn search_for_test(server: ExistingServer, test: String) -> Result<SearchR
                 LeaseOwner::Process => Some(UnavailableReason::HeldUntilExit),
             }
         };
-        search(&server, known_reason)
+        lease_free_database(&server, known_reason)
     })
     .await
 }
 
 fn no_free_database(server: &ExistingServer, unavailable: &UnavailableDatabases) -> Error {
     let text = format!(
-        "the server of `{URL}` has no empty database for this test, apart from 0 and that of the \
-         URL{unavailable}"
+        "the server of `{URL_VARIABLE}` has no empty database for this test, apart from 0 and \
+         that of the URL{unavailable}"
     );
     let mut help = "raise the server's setting `databases`".to_owned();
     if let Some(number) = unavailable.best_to_empty() {
@@ -131,11 +133,11 @@ struct WaitNotes {
 impl WaitNotes {
     fn start(test: &str, unavailable: &UnavailableDatabases) -> Self {
         print_note(format!(
-            "`{test}` waits for a database of `{URL}`:{unavailable}"
+            "`{test}` waits for a database of `{URL_VARIABLE}`:{unavailable}"
         ));
 
         // Nextest holds that note back until the test ends, but shows those of a slow step.
-        let subject = format!("the wait of `{test}` for a database of `{URL}`");
+        let subject = format!("the wait of `{test}` for a database of `{URL_VARIABLE}`");
         let latest = Arc::new(Mutex::new(unavailable.clone()));
         let to_describe = Arc::clone(&latest);
         let describe = move || {
