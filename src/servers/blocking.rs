@@ -56,9 +56,9 @@ pub(super) async fn unblocked<T: Send + 'static>(
 }
 
 /// One side of a socket. After its drop, the other side reads the end, even if there are copies.
-pub(super) struct HangUp(pub(super) UnixStream);
+pub(super) struct ShutdownOnDrop(pub(super) UnixStream);
 
-impl Drop for HangUp {
+impl Drop for ShutdownOnDrop {
     fn drop(&mut self) {
         // May fail if the command has ended.
         let _ = self.0.shutdown(Shutdown::Write);
@@ -88,9 +88,9 @@ pub(super) async fn output_up_to(
     let program = PathBuf::from(command.get_args().nth(WRAPPER.len()).unwrap_or_default());
     let failed = move |error| Error::file("run", &program, error);
     let (ours, theirs) = UnixStream::pair().map_err(&failed)?;
-    let _tether = HangUp(ours.try_clone().map_err(&failed)?);
+    let _tether = ShutdownOnDrop(ours.try_clone().map_err(&failed)?);
     let stderr = read_all(ours).map_err(&failed)?;
-    let theirs = HangUp(theirs);
+    let theirs = ShutdownOnDrop(theirs);
 
     unblocked(move || {
         let output = in_background(move || run(command, input, theirs, &stderr, most_bytes));
@@ -106,18 +106,18 @@ pub(super) async fn output_up_to(
 }
 
 /// The result of a thread.
-pub(super) type Pending<T> = Receiver<io::Result<T>>;
+pub(super) type ThreadResult<T> = Receiver<io::Result<T>>;
 
 pub(super) fn in_background<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<Pending<T>> {
+) -> io::Result<ThreadResult<T>> {
     let (sender, result) = mpsc::channel();
     // The send fails if the caller has stopped waiting.
     spawn(move || drop(sender.send(work())))?;
     Ok(result)
 }
 
-pub(super) fn read_all(mut stream: UnixStream) -> io::Result<Pending<Vec<u8>>> {
+pub(super) fn read_all(mut stream: UnixStream) -> io::Result<ThreadResult<Vec<u8>>> {
     in_background(move || {
         let mut bytes = Vec::new();
         stream.read_to_end(&mut bytes).map(|_| bytes)
@@ -150,19 +150,19 @@ fn read_until_exit(
 fn run(
     mut command: Command,
     input: Vec<u8>,
-    their_stderr: HangUp,
-    stderr: &Pending<Vec<u8>>,
+    their_stderr: ShutdownOnDrop,
+    stderr: &ThreadResult<Vec<u8>>,
     most_bytes: usize,
 ) -> io::Result<Output> {
     let (stdin, their_stdin) = UnixStream::pair()?;
-    let _ends_writer = HangUp(stdin.try_clone()?);
+    let _ends_writer = ShutdownOnDrop(stdin.try_clone()?);
     // If the command stops reading, its exit status tells why.
-    spawn(move || drop(HangUp(stdin).0.write_all(&input)))?;
+    spawn(move || drop(ShutdownOnDrop(stdin).0.write_all(&input)))?;
 
     // Unlike a socket, a pipe can be opened as `/dev/stdout`.
     let (stdout, their_stdout) = io::pipe()?;
     let (exit, running) = UnixStream::pair()?;
-    let running = HangUp(running);
+    let running = ShutdownOnDrop(running);
     let stdout = in_background(move || read_until_exit(stdout, &exit, most_bytes))?;
 
     let mut child = command

@@ -7,34 +7,34 @@ use std::process::{Command, ExitStatus};
 use std::sync::mpsc::{self, Sender};
 use std::time::Duration;
 
-use super::blocking::{self, HangUp, Pending};
+use super::blocking::{self, ShutdownOnDrop, ThreadResult};
 
 /// How long a command may take to exit at the end of its input. It is then killed.
 const EXIT_LIMIT: Duration = Duration::from_secs(1);
 
 /// A running [tethered](blocking::tethered) command. Dropping it ends the command.
-pub(super) struct Conversation {
+pub(super) struct InteractiveCommand {
     /// A thread writes the input, because the command may wait until its output is read.
     input: Option<Sender<Vec<u8>>>,
     stdout: BufReader<UnixStream>,
-    stderr: Pending<Vec<u8>>,
-    status: Pending<ExitStatus>,
-    _tether: HangUp,
+    stderr: ThreadResult<Vec<u8>>,
+    status: ThreadResult<ExitStatus>,
+    _tether: ShutdownOnDrop,
 }
 
-pub(super) enum Answer {
+pub(super) enum CommandAnswer {
     Output(Vec<u8>),
     Exited { status: ExitStatus, stderr: Vec<u8> },
 }
 
-impl Conversation {
+impl InteractiveCommand {
     /// The command may be silent for up to `limit` while it works on an input.
     pub(super) fn start(mut command: Command, limit: Duration) -> io::Result<Self> {
         let (stdin, their_stdin) = UnixStream::pair()?;
         let (stdout, their_stdout) = UnixStream::pair()?;
         let (stderr, their_stderr) = UnixStream::pair()?;
         stdout.set_read_timeout(Some(limit))?;
-        let tether = HangUp(stderr.try_clone()?);
+        let tether = ShutdownOnDrop(stderr.try_clone()?);
 
         let mut child = command
             .stdin(OwnedFd::from(their_stdin))
@@ -42,13 +42,13 @@ impl Conversation {
             .stderr(OwnedFd::from(their_stderr.try_clone()?))
             .spawn()?;
         let status = blocking::in_background(move || {
-            let _closed_at_exit = [HangUp(their_stdout), HangUp(their_stderr)];
+            let _closed_at_exit = [ShutdownOnDrop(their_stdout), ShutdownOnDrop(their_stderr)];
             child.wait()
         })?;
 
         let (input, inputs) = mpsc::channel::<Vec<u8>>();
         blocking::spawn(move || {
-            let mut stdin = HangUp(stdin);
+            let mut stdin = ShutdownOnDrop(stdin);
             for bytes in inputs {
                 // If the command stops reading, its exit status tells why.
                 let _ = stdin.0.write_all(&bytes);
@@ -65,7 +65,7 @@ impl Conversation {
     }
 
     /// Sends `input`, and returns the output before the line `end_mark`.
-    pub(super) fn ask(&mut self, input: Vec<u8>, end_mark: &str) -> io::Result<Answer> {
+    pub(super) fn ask(&mut self, input: Vec<u8>, end_mark: &str) -> io::Result<CommandAnswer> {
         if let Some(writer) = &self.input {
             writer.send(input).map_err(io::Error::other)?;
         }
@@ -75,17 +75,17 @@ impl Conversation {
         while self.stdout.read_until(b'\n', &mut output)? > 0 {
             if output.ends_with(last_line.as_bytes()) {
                 output.truncate(output.len() - last_line.len());
-                return Ok(Answer::Output(output));
+                return Ok(CommandAnswer::Output(output));
             }
         }
-        Ok(Answer::Exited {
+        Ok(CommandAnswer::Exited {
             status: self.status.recv().map_err(io::Error::other)??,
             stderr: self.stderr.recv().map_err(io::Error::other)??,
         })
     }
 }
 
-impl Drop for Conversation {
+impl Drop for InteractiveCommand {
     fn drop(&mut self) {
         self.input = None;
         // If the command does not exit, the tether kills it.
@@ -100,16 +100,18 @@ mod tests {
     #[test]
     fn answers_stay_apart_until_the_exit() {
         let limit = Duration::from_secs(60);
-        let mut shell = Conversation::start(blocking::tethered("sh"), limit).unwrap();
+        let mut shell = InteractiveCommand::start(blocking::tethered("sh"), limit).unwrap();
         let mut ask = |script: &str| {
             let input = format!("{script}echo end\n");
             shell.ask(input.into(), "end").unwrap()
         };
 
         let larger_than_a_socket = format!("echo {}\n", "a".repeat(999)).repeat(1_000);
-        assert!(matches!(ask(&larger_than_a_socket), Answer::Output(it) if it.len() == 1_000_000));
-        assert!(matches!(ask("echo b\n"), Answer::Output(it) if it == b"b\n"));
-        let Answer::Exited { status, stderr } = ask("echo c >&2; exit 3\n") else {
+        assert!(
+            matches!(ask(&larger_than_a_socket), CommandAnswer::Output(it) if it.len() == 1_000_000)
+        );
+        assert!(matches!(ask("echo b\n"), CommandAnswer::Output(it) if it == b"b\n"));
+        let CommandAnswer::Exited { status, stderr } = ask("echo c >&2; exit 3\n") else {
             panic!("the shell is still running");
         };
         assert_eq!((status.code(), &stderr[..]), (Some(3), &b"c\n"[..]));

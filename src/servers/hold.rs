@@ -10,15 +10,15 @@ use super::error::{ErrorKind, Result};
 /// Each handle has a clone. Once a handle has been serialized, the clones no longer count: a shared
 /// function never drops its result, but its database must end with the run.
 #[derive(Clone, Default)]
-pub(super) struct Hold {
+pub(super) struct HandleCount {
     is_serialized: Arc<AtomicBool>,
 }
 
-/// Sees the clones of a [`Hold`] without being one.
+/// Sees the clones of a [`HandleCount`] without being one.
 #[derive(Clone)]
-pub(super) struct HoldWatch(Weak<AtomicBool>);
+pub(super) struct WeakHandleCount(Weak<AtomicBool>);
 
-impl HoldWatch {
+impl WeakHandleCount {
     /// Whether a handle needs the database, besides the one that will release it.
     pub(super) fn is_needed(&self) -> bool {
         let has_other_handles = self.0.strong_count() > 1;
@@ -30,9 +30,9 @@ impl HoldWatch {
     }
 }
 
-impl Hold {
-    pub(super) fn watch(&self) -> HoldWatch {
-        HoldWatch(Arc::downgrade(&self.is_serialized))
+impl HandleCount {
+    pub(super) fn watch(&self) -> WeakHandleCount {
+        WeakHandleCount(Arc::downgrade(&self.is_serialized))
     }
 
     /// Fails if another handle still needs the database.
@@ -47,14 +47,14 @@ impl Hold {
     }
 }
 
-impl Serialize for Hold {
+impl Serialize for HandleCount {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         self.is_serialized.store(true, Ordering::Relaxed);
         to.serialize_unit()
     }
 }
 
-impl<'de> Deserialize<'de> for Hold {
+impl<'de> Deserialize<'de> for HandleCount {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         <()>::deserialize(from).map(|()| Self::default())
     }

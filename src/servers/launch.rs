@@ -10,9 +10,9 @@ use crate::{Member, Peer, StartOptions, WaitBoot};
 
 /// The user's changes to the start options, in the order of the calls.
 #[derive(Clone, Default)]
-pub(super) struct Edits(Vec<Arc<dyn Fn(StartOptions) -> StartOptions + Send + Sync>>);
+pub(super) struct OptionEdits(Vec<Arc<dyn Fn(StartOptions) -> StartOptions + Send + Sync>>);
 
-impl Edits {
+impl OptionEdits {
     pub(super) fn push(
         &mut self,
         edit: impl Fn(StartOptions) -> StartOptions + Send + Sync + 'static,
@@ -25,7 +25,7 @@ impl Edits {
     }
 }
 
-impl fmt::Debug for Edits {
+impl fmt::Debug for OptionEdits {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} function(s)", self.0.len())
     }
@@ -36,7 +36,7 @@ impl fmt::Debug for Edits {
 pub(super) async fn launch(
     name: &str,
     port: u16,
-    edits: &Edits,
+    edits: &OptionEdits,
     options: &(dyn Fn(Option<Ipv4Addr>) -> StartOptions + Sync),
 ) -> Result<Peer> {
     let of_member = |member: &Member| {

@@ -33,24 +33,24 @@ const CONDA: &[&str] = &[
     "/opt/conda",
 ];
 
-pub(super) struct Product {
+pub(super) struct ServerProduct {
     pub(super) name: &'static str,
     /// The variable that replaces the search by one directory.
     pub(super) bin_variable: &'static str,
     /// Patterns for [`expand`].
     pub(super) places: &'static [&'static str],
     /// Returns a way to run the program that a shim selects in a package's directory.
-    pub(super) resolve_shim: fn(shim: &Path, package: &Path) -> Option<Program>,
+    pub(super) resolve_shim: fn(shim: &Path, package: &Path) -> Option<ProgramWithArgs>,
 }
 
 /// A program that works in any directory, and its first arguments.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Program {
+pub(super) struct ProgramWithArgs {
     pub(super) path: PathBuf,
     pub(super) args: Vec<PathBuf>,
 }
 
-impl From<PathBuf> for Program {
+impl From<PathBuf> for ProgramWithArgs {
     fn from(path: PathBuf) -> Self {
         Self {
             path,
@@ -59,8 +59,8 @@ impl From<PathBuf> for Program {
     }
 }
 
-pub(super) struct Chosen {
-    pub(super) program: Program,
+pub(super) struct ChosenProgram {
+    pub(super) program: ProgramWithArgs,
     pub(super) major: u32,
     /// The output of `--version`.
     pub(super) full_version: String,
@@ -77,7 +77,7 @@ pub(super) fn shell_command(program: &Path) -> String {
     format!("'{}'", program.to_string_lossy().replace('\'', r"'\''"))
 }
 
-impl Product {
+impl ServerProduct {
     /// The programs with one of these names, best first.
     pub(super) fn programs(&self, names: &[&str]) -> Vec<PathBuf> {
         let mut found = Vec::new();
@@ -117,7 +117,7 @@ impl Product {
         versions: Versions,
         package: &Path,
         help: &str,
-    ) -> Result<Chosen> {
+    ) -> Result<ChosenProgram> {
         let mut others = String::new();
         for program in &programs {
             match self.examine(program, versions, &programs, package) {
@@ -147,7 +147,7 @@ impl Product {
         versions: Versions,
         others: &[PathBuf],
         package: &Path,
-    ) -> Result<Chosen, String> {
+    ) -> Result<ChosenProgram, String> {
         let full_version =
             version_in(package, program).map_err(|error| format!("does not work: {error}"))?;
         let major = major(&full_version).ok_or("prints no version")?;
@@ -158,7 +158,7 @@ impl Product {
         let program = self
             .independent(program, &full_version, others, package)
             .ok_or("is a shim, and the program behind it was not found")?;
-        Ok(Chosen {
+        Ok(ChosenProgram {
             program,
             major,
             full_version,
@@ -172,7 +172,7 @@ impl Product {
         version: &str,
         others: &[PathBuf],
         package: &Path,
-    ) -> Option<Program> {
+    ) -> Option<ProgramWithArgs> {
         let has_version =
             |path: &Path| version_in(Path::new("/"), path).is_ok_and(|text| text == version);
         // No shim is in the usual places, and each start of a server takes a while.

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use super::error::{ErrorKind, Result};
 
 #[derive(Clone, Default, Hash, Serialize, Deserialize)]
-pub(super) struct Settings(Vec<(String, String)>);
+pub(super) struct ServerSettings(Vec<(String, String)>);
 
-impl Settings {
+impl ServerSettings {
     /// Sorts by name, so that the order of the calls does not decide which tests share a server.
     pub(super) fn set(&mut self, name: &str, value: String) {
         let name = name.to_ascii_lowercase();
@@ -79,7 +79,7 @@ fn redis_passwords<'a>(name: &str, value: &'a str) -> Vec<&'a str> {
 }
 
 /// Shows only the names, since a value may be a secret.
-impl fmt::Debug for Settings {
+impl fmt::Debug for ServerSettings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list()
             .entries(self.0.iter().map(|(name, _)| name))

@@ -1,4 +1,4 @@
-//! The URL of a database. Only [`Url::complete`] shows its password.
+//! The URL of a database. Only [`DatabaseUrl::complete`] shows its password.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -69,11 +69,11 @@ const LIBPQ_PATHS: &[&str] = &[
 
 /// Says what is wrong with a URL. It quotes nothing, because any part of a malformed URL may belong
 /// to its password.
-type Problem = &'static str;
+type UrlProblem = &'static str;
 
 /// All parts except `query` are decoded. A missing part is empty.
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct Url {
+pub(super) struct DatabaseUrl {
     scheme: String,
     pub(super) user: String,
     pub(super) password: String,
@@ -83,7 +83,7 @@ pub(super) struct Url {
     pub(super) query: Vec<String>,
 }
 
-impl Url {
+impl DatabaseUrl {
     pub(super) fn new(scheme: &str, address: SocketAddr) -> Self {
         Self {
             scheme: scheme.to_owned(),
@@ -117,7 +117,7 @@ impl Url {
         Ok(Some(url))
     }
 
-    pub(super) fn parse(text: &str, schemes: &[&str]) -> Result<Self, Problem> {
+    pub(super) fn parse(text: &str, schemes: &[&str]) -> Result<Self, UrlProblem> {
         let (scheme, rest) = text.split_once("://").ok_or("it has no scheme")?;
         if !schemes.contains(&scheme) {
             return Err("its scheme is not supported");
@@ -255,7 +255,7 @@ impl Url {
     }
 }
 
-impl fmt::Display for Url {
+impl fmt::Display for DatabaseUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text(""))
     }
@@ -296,7 +296,7 @@ fn encode(text: &str) -> String {
     utf8_percent_encode(text, RESERVED).to_string()
 }
 
-fn decode(text: &str) -> Result<String, Problem> {
+fn decode(text: &str) -> Result<String, UrlProblem> {
     let decoded = percent_decode_str(text)
         .decode_utf8()
         .map_err(|_| MALFORMED)?;
@@ -324,7 +324,7 @@ mod tests {
         let expected =
             format!("postgres:///dev?sslmode=require&options=-c%20a%3Db&sslrootcert={file}");
         assert_eq!(
-            Url::parse(given, &["postgres"])
+            DatabaseUrl::parse(given, &["postgres"])
                 .unwrap()
                 .for_libpq()
                 .to_string(),
@@ -335,7 +335,7 @@ mod tests {
     #[test]
     fn a_setting_keeps_the_other_options() {
         let query_with_setting = |url: &str| {
-            let url = Url::parse(url, &["postgres"]).unwrap();
+            let url = DatabaseUrl::parse(url, &["postgres"]).unwrap();
             url.with_setting("b=2", "-c default=0").query.join("&")
         };
         assert_eq!(
@@ -362,7 +362,9 @@ mod tests {
                 "db://u:secret@%2Frun%2Fdb:2/new",
             ),
         ] {
-            let url = Url::parse(given, &["db"]).unwrap().with_database("new");
+            let url = DatabaseUrl::parse(given, &["db"])
+                .unwrap()
+                .with_database("new");
             assert_eq!(url.complete(), expected);
             assert!(!url.to_string().contains("secret"), "{url}");
         }
@@ -381,7 +383,7 @@ mod tests {
             "",
         ] {
             assert!(
-                Url::parse(&format!("db://{rest}"), &["db"]).is_err(),
+                DatabaseUrl::parse(&format!("db://{rest}"), &["db"]).is_err(),
                 "{rest}"
             );
         }

@@ -12,9 +12,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::exchange;
-use super::mark::Run;
-use super::psql::{self, Psql};
-use super::session::Session;
+use super::mark::RunIdentity;
+use super::psql::{self, PsqlLogin};
+use super::session::PsqlSession;
 use crate::servers::blocking;
 use crate::servers::error::{ErrorKind, Result, print_note_once};
 
@@ -28,21 +28,21 @@ const NOTE: &str = "-- note: ";
 
 /// The way to the run's sessions on one server.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Admin {
-    pub(super) psql: Psql,
+pub(super) struct ServerAdmin {
+    pub(super) psql: PsqlLogin,
     /// A private directory of the run. `None` if its file system supports no sockets.
     pub(super) socket_directory: Option<PathBuf>,
     /// On an existing server, the run that each new database is marked with.
-    pub(super) run: Option<Run>,
+    pub(super) run: Option<RunIdentity>,
     /// On an existing server, the OID of the user of its URL.
     pub(super) user_oid: Option<u32>,
 }
 
-impl Admin {
+impl ServerAdmin {
     /// Answers requests until this process exits, beginning with the session `first`.
-    pub(super) fn serve(psql: Psql, first: Session) -> Result<Self> {
+    pub(super) fn serve(psql: PsqlLogin, first: PsqlSession) -> Result<Self> {
         let directory = crate::priv_dir()?;
-        let pool = Pool {
+        let pool = SessionPool {
             psql: psql.clone(),
             idle: Mutex::new(vec![first]),
         };
@@ -96,12 +96,12 @@ impl Admin {
     }
 }
 
-struct Pool {
-    psql: Psql,
-    idle: Mutex<Vec<Session>>,
+struct SessionPool {
+    psql: PsqlLogin,
+    idle: Mutex<Vec<PsqlSession>>,
 }
 
-impl Pool {
+impl SessionPool {
     fn serve(self, listener: &UnixListener) -> io::Result<()> {
         let pool = Arc::new(self);
         for _ in 0..SESSIONS {
@@ -129,20 +129,20 @@ impl Pool {
     fn run(&self, script: &str) -> Result<String> {
         let mut session = match self.take_idle() {
             Some(session) => session,
-            None => Session::open(self.psql.command())?,
+            None => PsqlSession::open(self.psql.command())?,
         };
         let rows = session.run(script)?;
         self.idle().push(session);
         Ok(rows)
     }
 
-    fn take_idle(&self) -> Option<Session> {
+    fn take_idle(&self) -> Option<PsqlSession> {
         let mut session = self.idle().pop()?;
         // The server or a test may have ended the connection.
         session.run("").is_ok().then_some(session)
     }
 
-    fn idle(&self) -> MutexGuard<'_, Vec<Session>> {
+    fn idle(&self) -> MutexGuard<'_, Vec<PsqlSession>> {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

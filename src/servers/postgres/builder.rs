@@ -6,16 +6,16 @@ use std::path::PathBuf;
 use super::database::Database;
 use super::installation::find_postgres;
 use super::locale::Locale;
-use super::process::{Config, objection, postgres_server};
+use super::process::{ServerConfig, objection, postgres_server};
 use super::server::Server;
 use super::step_list::{StepList, resolve_paths};
-use super::steps::{Action, Step};
+use super::steps::{SetupStep, StepAction};
 use super::tool::MigrationTool;
 use super::{existing, own_server, owner, templates};
 use crate::StartOptions;
 use crate::servers::error::{Error, ErrorKind, WithKind};
-use crate::servers::launch::Edits;
-use crate::servers::settings::{Settings, refuse_for_existing};
+use crate::servers::launch::OptionEdits;
+use crate::servers::settings::{ServerSettings, refuse_for_existing};
 use crate::servers::versions::Versions;
 
 /// Begins to describe a PostgreSQL [database](Postgres::database) or [server](Postgres::start).
@@ -95,9 +95,9 @@ pub struct Postgres {
     steps: StepList,
     owner: Option<String>,
     locale: Option<String>,
-    settings: Settings,
+    settings: ServerSettings,
     files: Vec<PathBuf>,
-    edits: Edits,
+    edits: OptionEdits,
 }
 
 impl Postgres {
@@ -166,7 +166,7 @@ impl Postgres {
     /// file through `crate::` or `super::`, is behind `#[path]`, or runs from a nextest archive.
     /// Roles belong to the whole server, so a second run there finds those of the first.
     pub fn migrate_with<Form>(mut self, tool: impl MigrationTool<Form>) -> Self {
-        self.steps.push(Action::Tool(tool.into_tool()));
+        self.steps.push(StepAction::Tool(tool.into_tool()));
         self
     }
 
@@ -213,7 +213,7 @@ impl Postgres {
     /// versions that appears during a test. With [`start`](Self::start), only a failed test is
     /// checked for that table.
     pub fn migrations(mut self, path: impl Into<PathBuf>) -> Self {
-        self.steps.push(Action::Migrations(vec![path.into()]));
+        self.steps.push(StepAction::Migrations(vec![path.into()]));
         self
     }
 
@@ -229,7 +229,7 @@ impl Postgres {
     /// the rules of [`migrations`](Self::migrations), but a file has no down section.
     pub fn fixtures<I: IntoIterator<Item: Into<PathBuf>>>(mut self, files: I) -> Self {
         let paths = files.into_iter().map(Into::into).collect();
-        self.steps.push(Action::Fixtures(paths));
+        self.steps.push(StepAction::Fixtures(paths));
         self
     }
 
@@ -395,14 +395,14 @@ impl Postgres {
         own_server::start(config, self.owner, steps, &self.edits).await
     }
 
-    fn steps(&self) -> Result<Vec<Step>, Error> {
+    fn steps(&self) -> Result<Vec<SetupStep>, Error> {
         if let Some(role) = &self.owner {
             owner::check_name(role)?;
         }
         self.steps.resolve()
     }
 
-    async fn config(&self) -> Result<Config, Error> {
+    async fn config(&self) -> Result<ServerConfig, Error> {
         self.settings.check(objection)?;
         // A link keeps its own name in the data directory.
         let names = self
@@ -412,7 +412,7 @@ impl Postgres {
         let files = names.zip(resolve_paths("files", &self.files)?).collect();
 
         let installation = find_postgres(self.versions).await?;
-        Ok(Config {
+        Ok(ServerConfig {
             locale: Locale::parse(self.locale.as_deref(), installation.version)?,
             installation,
             settings: self.settings.clone(),

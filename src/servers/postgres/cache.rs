@@ -34,7 +34,7 @@ const DESCRIBE: &str = "-type f -perm 600 -exec cksum {} + \
                         -o -type d -perm 700 -print \
                         -o -exec ls -dn {} +";
 
-pub(super) struct Entry {
+pub(super) struct CacheEntry {
     path: PathBuf,
 }
 
@@ -48,7 +48,7 @@ impl Drop for EntryLock {
     }
 }
 
-impl Entry {
+impl CacheEntry {
     /// Returns `None` if this user has no private directory for the cache.
     pub(super) fn open(key: u64) -> Option<Self> {
         let caches = variable("XDG_CACHE_HOME")
@@ -220,7 +220,7 @@ impl Entry {
     }
 }
 
-/// Whether [`Entry::open`] gives this name to the entry of some key.
+/// Whether [`CacheEntry::open`] gives this name to the entry of some key.
 fn is_entry_name(name: &OsStr) -> bool {
     let is_digit = |byte: &u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
     name.len() == 16 && name.as_encoded_bytes().iter().all(is_digit)
@@ -266,13 +266,13 @@ fn remove(path: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    fn stored(key: u64, password: &str) -> Entry {
+    fn stored(key: u64, password: &str) -> CacheEntry {
         let root = crate::priv_dir().unwrap();
         let source = root.join("source");
         create_private(&source.join("empty")).unwrap();
         fs::write(source.join("file"), "right").unwrap();
 
-        let entry = Entry::open_in(&root.join("cache"), key).unwrap();
+        let entry = CacheEntry::open_in(&root.join("cache"), key).unwrap();
         entry.store(&source, password).unwrap();
         entry
     }
@@ -364,6 +364,6 @@ mod tests {
     fn a_directory_that_others_can_write_is_no_cache() {
         let cache = stored(1, "").path.with_file_name("");
         fs::set_permissions(&cache, Permissions::from_mode(0o777)).unwrap();
-        assert!(Entry::open_in(&cache, 1).is_none());
+        assert!(CacheEntry::open_in(&cache, 1).is_none());
     }
 }

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::admin::Admin;
-use super::gate::Gate;
-use super::mark::Mark;
-use super::psql::{Logins, Psql};
+use super::admin::ServerAdmin;
+use super::gate::ConnectionGate;
+use super::mark::DatabaseMark;
+use super::psql::{DatabaseLogins, PsqlLogin};
 use super::side_effects::ServerSnapshot;
 use super::{dump, name, policies, statements, version_table};
 use crate::servers::error::{Error, ErrorKind, WithKind, print_note};
-use crate::servers::hold::Hold;
+use crate::servers::hold::HandleCount;
 
 /// The time limit of a drop, which no limit of a test covers.
 const DROP_LIMIT: Duration = Duration::from_secs(60);
@@ -42,13 +42,13 @@ const DROP_LIMIT: Duration = Duration::from_secs(60);
 /// report then says why. A database from a shared function or from another test is never dumped.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Database {
-    server: Admin,
-    source: Source,
+    server: ServerAdmin,
+    source: DatabaseSource,
     name: String,
     /// How this handle logs in.
-    login: Psql,
+    login: PsqlLogin,
     url: String,
-    hold: Hold,
+    hold: HandleCount,
     /// `None` in any process but the one that has created the database.
     #[serde(skip)]
     is_template: Option<Arc<AtomicBool>>,
@@ -58,7 +58,7 @@ pub struct Database {
 
 /// What a new database is a copy of.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Source {
+pub(super) struct DatabaseSource {
     pub(super) template: String,
     /// Further options of `CREATE DATABASE`.
     pub(super) options: String,
@@ -70,7 +70,7 @@ pub(super) struct Source {
     pub(super) lacks_versions: bool,
 }
 
-impl Source {
+impl DatabaseSource {
     pub(super) fn empty() -> Self {
         Self {
             // A connection to `template1` would prevent its copy.
@@ -85,7 +85,10 @@ impl Source {
 
 impl Database {
     /// Creates a database for the calling test.
-    pub(super) async fn create(server: &Admin, source: Source) -> Result<Self, Error> {
+    pub(super) async fn create(
+        server: &ServerAdmin,
+        source: DatabaseSource,
+    ) -> Result<Self, Error> {
         let database = Self::new(server, source, false);
         let is_dumped = Arc::default();
         let gate = database.create_on_server(Arc::clone(&is_dumped)).await?;
@@ -110,15 +113,18 @@ impl Database {
     }
 
     /// Creates a database that ends with the run, even after a failure.
-    pub(super) async fn create_for_template(server: &Admin, source: Source) -> Result<Self, Error> {
+    pub(super) async fn create_for_template(
+        server: &ServerAdmin,
+        source: DatabaseSource,
+    ) -> Result<Self, Error> {
         let database = Self::new(server, source, true);
         database.create_on_server(Arc::default()).await?;
         Ok(database)
     }
 
-    fn new(server: &Admin, source: Source, is_template: bool) -> Self {
+    fn new(server: &ServerAdmin, source: DatabaseSource, is_template: bool) -> Self {
         let name = name::of_test(&crate::test_name());
-        let logins = Logins {
+        let logins = DatabaseLogins {
             superuser: server.psql.with_database(&name),
             owner: source.owner.clone(),
         };
@@ -130,16 +136,16 @@ impl Database {
             url: login.url.complete(),
             login,
             server_before_schema: Arc::default(),
-            hold: Hold::default(),
+            hold: HandleCount::default(),
             is_template: Some(Arc::new(AtomicBool::new(is_template))),
         }
     }
 
-    async fn create_on_server(&self, is_dumped: Arc<AtomicBool>) -> Result<Gate, Error> {
+    async fn create_on_server(&self, is_dumped: Arc<AtomicBool>) -> Result<ConnectionGate, Error> {
         // This comes first, because the test may end while the server creates the database.
         let gate = self.end_with_test(is_dumped);
 
-        let Source {
+        let DatabaseSource {
             template, options, ..
         } = &self.source;
         let psql = &self.server.psql;
@@ -168,8 +174,8 @@ impl Database {
 
     /// Makes the calling test clean up this database. Returns the gate that is closed if that
     /// cleanup has to wait.
-    fn end_with_test(&self, is_dumped: Arc<AtomicBool>) -> Gate {
-        let gate = Gate::new(self.server.clone(), self.name.clone(), self.hold.watch());
+    fn end_with_test(&self, is_dumped: Arc<AtomicBool>) -> ConnectionGate {
+        let gate = ConnectionGate::new(self.server.clone(), self.name.clone(), self.hold.watch());
 
         let gate_to_close = gate.clone();
         let gate_to_reopen = gate.clone();
@@ -188,7 +194,7 @@ impl Database {
             return String::new();
         };
         let has_owner = self.source.owner.is_some();
-        let mark = Mark {
+        let mark = DatabaseMark {
             database: self.name.clone(),
             run,
             has_failed,
@@ -283,8 +289,8 @@ impl Database {
         }
     }
 
-    pub(super) fn logins(&self) -> Logins {
-        Logins {
+    pub(super) fn logins(&self) -> DatabaseLogins {
+        DatabaseLogins {
             superuser: self.server.psql.with_database(&self.name),
             owner: self.source.owner.clone(),
         }
@@ -442,12 +448,12 @@ impl Template {
         Database::create(&self.database.server, self.as_source()).await
     }
 
-    pub(super) fn as_source(&self) -> Source {
-        Source {
+    pub(super) fn as_source(&self) -> DatabaseSource {
+        DatabaseSource {
             template: self.database.name.clone(),
             owner: self.database.source.owner.clone(),
             lacks_versions: self.lacks_versions,
-            ..Source::empty()
+            ..DatabaseSource::empty()
         }
     }
 }

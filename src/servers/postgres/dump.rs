@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::gate::Gate;
-use super::psql::Psql;
+use super::gate::ConnectionGate;
+use super::psql::PsqlLogin;
 use super::version_table;
 use crate::servers::blocking;
 use crate::servers::error::{ErrorKind, Result};
@@ -18,11 +18,11 @@ const LIMIT: Duration = Duration::from_secs(5);
 /// whose name is derived from `name`. `is_dumped` is set once there is a dump. Only a database on
 /// a shared server has a `gate`.
 pub(super) fn on_failure(
-    database: Psql,
+    database: PsqlLogin,
     name: &str,
     lacks_versions: bool,
     is_dumped: Arc<AtomicBool>,
-    gate: Option<Gate>,
+    gate: Option<ConnectionGate>,
 ) {
     // The original may still be on the server into which the user loads the dump.
     let copy = name.strip_prefix("peer_").unwrap_or(name);
@@ -49,7 +49,7 @@ pub(super) fn on_failure(
     );
 }
 
-fn pg_dump(database: &Psql) -> Result<Vec<u8>> {
+fn pg_dump(database: &PsqlLogin) -> Result<Vec<u8>> {
     let program = database.program.with_file_name("pg_dump");
     if !program.is_file() {
         return Err(ErrorKind::NotInstalled.error(format!("`{}` is missing", program.display())));

@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use crate::servers::error::{ErrorKind, Result};
 
-type Reply = Result<String>;
+type SocketReply = Result<String>;
 
 /// Sends `request`, and waits for the reply.
 pub(super) fn ask(
     stream: &UnixStream,
     request: &str,
     limit: Option<Duration>,
-) -> io::Result<Reply> {
+) -> io::Result<SocketReply> {
     stream.set_read_timeout(limit)?;
     send(stream, request)?;
     match receive(stream)?.split_at_checked(1) {
@@ -28,7 +28,7 @@ pub(super) fn ask(
     }
 }
 
-pub(super) fn reply(stream: &UnixStream, reply: Reply) -> io::Result<()> {
+pub(super) fn reply(stream: &UnixStream, reply: SocketReply) -> io::Result<()> {
     match reply {
         Ok(result) => send(stream, &format!("+{result}")),
         Err(error) if error.kind() == ErrorKind::Connection => send(stream, &format!("!{error}")),

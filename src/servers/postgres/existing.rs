@@ -5,15 +5,15 @@ use std::path::PathBuf;
 use rustix::process::geteuid;
 use rustix::system::uname;
 
-use super::admin::Admin;
+use super::admin::ServerAdmin;
 use super::installation::find_psql;
-use super::mark::Run;
-use super::psql::Psql;
-use super::session::Session;
+use super::mark::RunIdentity;
+use super::psql::PsqlLogin;
+use super::session::PsqlSession;
 use super::{name, reclaim};
 use crate::servers::error::{ErrorKind, Result, WithKind, print_note};
 use crate::servers::programs::package_directory;
-use crate::servers::url::Url;
+use crate::servers::url::DatabaseUrl;
 use crate::servers::versions::major;
 
 pub(super) const VARIABLE: &str = "PEER_POSTGRES_URL";
@@ -25,11 +25,11 @@ const DESCRIBE: &str = "
     SELECT oid FROM pg_roles WHERE rolname = user;
     SELECT :'HOST'; SELECT :'PORT'; SELECT :'USER'; SELECT :'DBNAME'";
 
-pub(super) fn url() -> Result<Option<Url>> {
-    Url::of_variable(VARIABLE, &["postgres", "postgresql"])
+pub(super) fn url() -> Result<Option<DatabaseUrl>> {
+    DatabaseUrl::of_variable(VARIABLE, &["postgres", "postgresql"])
 }
 
-pub(super) async fn connect() -> Result<Admin> {
+pub(super) async fn connect() -> Result<ServerAdmin> {
     let program = find_psql().await.with_kind(ErrorKind::NotInstalled)?;
     existing_server(program)
         .await
@@ -37,15 +37,15 @@ pub(super) async fn connect() -> Result<Admin> {
 }
 
 #[crate::shared(timetrap = "10m", crate = "crate")]
-async fn existing_server(program: PathBuf) -> Result<Admin> {
-    let mut psql = Psql {
+async fn existing_server(program: PathBuf) -> Result<ServerAdmin> {
+    let mut psql = PsqlLogin {
         program,
         url: url_with_defaults()?,
         version: 0,
         is_existing: true,
     };
     let headline = format!("cannot use the server of `{VARIABLE}`, {}", psql.url);
-    let mut session = Session::open(psql.command())?;
+    let mut session = PsqlSession::open(psql.command())?;
     let answer = session.run(DESCRIBE).map_err(|it| it.below(&headline))?;
     let rows: Vec<&str> = answer.lines().collect();
     let [version, now, user_oid, host, port, user, database] = rows[..] else {
@@ -59,17 +59,17 @@ async fn existing_server(program: PathBuf) -> Result<Admin> {
     psql.url.database = database.to_owned();
     psql.version = major(version).unwrap_or_default();
 
-    let run = Run {
+    let run = RunIdentity {
         // The key of an advisory lock is a signed 32-bit number.
         id: (name::hash(name::random()) >> 33) as u32,
         checkout: checkout(),
         began: now.parse().unwrap_or_default(),
     };
     reclaim::hold_lock(psql.clone(), run).map_err(|it| it.below(&headline))?;
-    let server = Admin {
+    let server = ServerAdmin {
         run: Some(run),
         user_oid: user_oid.parse().ok(),
-        ..Admin::serve(psql, session)?
+        ..ServerAdmin::serve(psql, session)?
     };
     if let Err(error) = reclaim::drop_abandoned(&server, run).await {
         print_note(error.below("cannot look for the databases of earlier runs"));
@@ -91,7 +91,7 @@ fn checkout() -> u64 {
     name::hash((uname().nodename(), geteuid().as_raw(), directory))
 }
 
-fn url_with_defaults() -> Result<Url> {
+fn url_with_defaults() -> Result<DatabaseUrl> {
     let variable = |name: &str| std::env::var(name).unwrap_or_default();
     let Some(mut url) = url()? else {
         let text = format!("set `{VARIABLE}` before the run begins");

@@ -7,23 +7,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::admin::Admin;
+use super::admin::ServerAdmin;
 use super::statements;
-use crate::servers::hold::HoldWatch;
+use crate::servers::hold::WeakHandleCount;
 
 /// The time limit of a statement, which no limit of a test covers.
 const LIMIT: Duration = Duration::from_secs(60);
 
 #[derive(Clone)]
-pub(super) struct Gate {
-    server: Admin,
+pub(super) struct ConnectionGate {
+    server: ServerAdmin,
     database: String,
-    hold: HoldWatch,
+    hold: WeakHandleCount,
     is_closed: Arc<AtomicBool>,
 }
 
-impl Gate {
-    pub(super) fn new(server: Admin, database: String, hold: HoldWatch) -> Self {
+impl ConnectionGate {
+    pub(super) fn new(server: ServerAdmin, database: String, hold: WeakHandleCount) -> Self {
         Self {
             server,
             database,

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::cache;
-use super::installation::Installation;
+use super::installation::PostgresInstallation;
 use super::locale::{self, Locale};
 use super::name::{hash, random};
 use crate::servers::error::{Error, ErrorKind, Result, print_note};
@@ -50,7 +50,7 @@ const NAMELESS_USER: &str = "PostgreSQL needs a user with a name; for `docker ru
 
 /// A data directory that servers copy.
 #[derive(Clone, Serialize, Deserialize)]
-pub(super) struct Data {
+pub(super) struct DataDirectory {
     pub(super) path: PathBuf,
     /// Keeps the other users of the machine out, since a superuser can run commands.
     pub(super) password: String,
@@ -61,17 +61,20 @@ pub(super) struct Data {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Initial {
+pub(super) struct InitialData {
     /// Its password is in the cache, so no test may get it.
-    pub(super) data: Data,
+    pub(super) data: DataDirectory,
     /// The password that each server of this run sets first.
     pub(super) run_password: String,
 }
 
 #[crate::shared(timetrap = "10m", crate = "crate")]
-pub(super) async fn initdb(installation: Installation, locale: Locale) -> Result<Initial> {
+pub(super) async fn initdb(
+    installation: PostgresInstallation,
+    locale: Locale,
+) -> Result<InitialData> {
     let arguments = arguments(installation.version, &locale);
-    let entry = cache::Entry::open(cache_key(&installation, &arguments));
+    let entry = cache::CacheEntry::open(cache_key(&installation, &arguments));
 
     let (path, password) = if let Some(entry) = &entry
         && let Some(password) = entry.load()
@@ -92,8 +95,8 @@ pub(super) async fn initdb(installation: Installation, locale: Locale) -> Result
         (path, password)
     };
 
-    Ok(Initial {
-        data: Data {
+    Ok(InitialData {
+        data: DataDirectory {
             path,
             password,
             lacks_versions: false,
@@ -128,7 +131,7 @@ fn arguments(version: u32, locale: &Locale) -> Vec<String> {
 }
 
 /// Hashes what the result of `initdb` depends on.
-fn cache_key(installation: &Installation, arguments: &[String]) -> u64 {
+fn cache_key(installation: &PostgresInstallation, arguments: &[String]) -> u64 {
     let stamp = |path: &Path| {
         let found = path.metadata().ok()?;
         Some((found.len(), found.modified().ok()))
@@ -147,7 +150,11 @@ fn cache_key(installation: &Installation, arguments: &[String]) -> u64 {
 }
 
 /// Returns the new data directory.
-async fn run(installation: &Installation, arguments: &[String], password: &str) -> Result<PathBuf> {
+async fn run(
+    installation: &PostgresInstallation,
+    arguments: &[String],
+    password: &str,
+) -> Result<PathBuf> {
     let program = installation.directory.join("initdb");
     let mut options = installation
         .command(StartOptions::new(), "/bin/sh".into(), false)

@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 use crate::servers::blocking::tethered;
 use crate::servers::error::{Error, ErrorKind, WithKind};
 use crate::servers::programs::{
-    Product, Program, ask, ask_in, package_directory, system_tool, version_in,
+    ProgramWithArgs, ServerProduct, ask, ask_in, package_directory, system_tool, version_in,
 };
 use crate::servers::versions::Versions;
 use crate::{EnvValue, StartOptions};
 
-const POSTGRES: Product = Product {
+const POSTGRES: ServerProduct = ServerProduct {
     name: "PostgreSQL",
     bin_variable: "PEER_POSTGRES_BIN",
     places: &[
@@ -39,7 +39,7 @@ const POSTGRES: Product = Product {
 const UNSHARE: [&str; 2] = ["--map-user=65534", "--map-group=65534"];
 
 #[derive(Clone, Hash, Serialize, Deserialize)]
-pub(super) struct Installation {
+pub(super) struct PostgresInstallation {
     pub(super) directory: PathBuf,
     pub(super) version: u32,
     /// The output of `postgres --version`. It shows when a shim leads to another program.
@@ -50,7 +50,7 @@ pub(super) struct Installation {
     unshares: bool,
 }
 
-impl Installation {
+impl PostgresInstallation {
     /// Makes `options` run `program` with the user and the environment of the server.
     pub(super) fn command(
         &self,
@@ -80,7 +80,7 @@ pub(super) fn postgres_variables() -> impl Iterator<Item = OsString> {
 }
 
 /// Asks the shim of `pg_config` for the directory of the real programs.
-fn resolve_shim(shim: &Path, package: &Path) -> Option<Program> {
+fn resolve_shim(shim: &Path, package: &Path) -> Option<ProgramWithArgs> {
     let pg_config = tethered(shim.with_file_name("pg_config"));
     let directory = ask_in(package, pg_config, "--bindir").ok()?;
     let program = Path::new(&directory).join(shim.file_name()?);
@@ -88,14 +88,17 @@ fn resolve_shim(shim: &Path, package: &Path) -> Option<Program> {
     is_same.then(|| program.into())
 }
 
-pub(super) async fn find_postgres(versions: Versions) -> Result<Installation, Error> {
+pub(super) async fn find_postgres(versions: Versions) -> Result<PostgresInstallation, Error> {
     find_postgres_for(package_directory(), versions)
         .await
         .with_kind(ErrorKind::NotInstalled)
 }
 
 #[crate::shared(crate = "crate")]
-async fn find_postgres_for(package: PathBuf, versions: Versions) -> Result<Installation, Error> {
+async fn find_postgres_for(
+    package: PathBuf,
+    versions: Versions,
+) -> Result<PostgresInstallation, Error> {
     let mut programs = POSTGRES.programs(&["postgres"]);
     programs.retain(|postgres| {
         ["initdb", "psql"]
@@ -104,7 +107,7 @@ async fn find_postgres_for(package: PathBuf, versions: Versions) -> Result<Insta
     });
     let chosen = POSTGRES.choose(programs, versions, &package, &how_to_install(versions))?;
     let postgres = chosen.program.path;
-    let mut installation = Installation {
+    let mut installation = PostgresInstallation {
         directory: postgres.with_file_name(""),
         version: chosen.major,
         full_version: chosen.full_version,
@@ -142,7 +145,7 @@ pub(super) async fn find_psql() -> Result<PathBuf, Error> {
     });
     let help =
         "run `apt-get install postgresql-client`, `dnf install postgresql` or `brew install libpq`";
-    let product = Product {
+    let product = ServerProduct {
         name: "`psql`",
         ..POSTGRES
     };

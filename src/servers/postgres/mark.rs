@@ -12,7 +12,7 @@ const KEPT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 pub(super) const ROLE_COMMENT_PREFIX: &str = "created by peer, and dropped after its last test: ";
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub(super) struct Run {
+pub(super) struct RunIdentity {
     /// The run holds an advisory lock with this number.
     pub(super) id: u32,
     /// A hash that is equal for the runs in one checkout.
@@ -21,19 +21,19 @@ pub(super) struct Run {
     pub(super) began: u64,
 }
 
-pub(super) struct Mark {
+pub(super) struct DatabaseMark {
     /// A database that has been renamed or restored under another name is no longer ours.
     pub(super) database: String,
-    pub(super) run: Run,
+    pub(super) run: RunIdentity,
     /// Whether its test has ended with a failure.
     pub(super) has_failed: bool,
     /// The OID of the user who has created the database, if another role owns it.
     pub(super) creator: Option<u32>,
 }
 
-impl Mark {
+impl DatabaseMark {
     pub(super) fn comment(&self) -> String {
-        let Run {
+        let RunIdentity {
             id,
             checkout,
             began,
@@ -54,7 +54,7 @@ impl Mark {
         let mut field = |name: &str| words.next()?.strip_prefix(name);
         let mark = Self {
             database: database.to_owned(),
-            run: Run {
+            run: RunIdentity {
                 id: field("run=")?.parse().ok()?,
                 checkout: field("checkout=")?.parse().ok()?,
                 began: field("began=")?.parse().ok()?,
@@ -66,7 +66,7 @@ impl Mark {
     }
 
     /// Whether the run `own` may drop the database.
-    pub(super) fn is_abandoned(&self, own: Run, live_runs: &[u32]) -> bool {
+    pub(super) fn is_abandoned(&self, own: RunIdentity, live_runs: &[u32]) -> bool {
         if live_runs.contains(&self.run.id) {
             return false;
         }
@@ -83,23 +83,23 @@ mod tests {
 
     #[test]
     fn only_an_unchanged_mark_counts() {
-        assert!(Mark::parse("peer_a", FAILED).is_some());
-        assert!(Mark::parse("peer_renamed", FAILED).is_none());
-        assert!(Mark::parse("peer_a", &format!("{FAILED} keep")).is_none());
-        assert!(Mark::parse("peer_a", "").is_none());
-        assert!(Mark::parse("peer_a", &format!("{FAILED} creator=10")).is_some());
-        assert!(Mark::parse("peer_a", &format!("{FAILED} creator=me")).is_none());
+        assert!(DatabaseMark::parse("peer_a", FAILED).is_some());
+        assert!(DatabaseMark::parse("peer_renamed", FAILED).is_none());
+        assert!(DatabaseMark::parse("peer_a", &format!("{FAILED} keep")).is_none());
+        assert!(DatabaseMark::parse("peer_a", "").is_none());
+        assert!(DatabaseMark::parse("peer_a", &format!("{FAILED} creator=10")).is_some());
+        assert!(DatabaseMark::parse("peer_a", &format!("{FAILED} creator=me")).is_none());
     }
 
     #[test]
     fn a_live_run_and_the_recent_failure_of_another_checkout_stay() {
-        let run = |checkout, began| Run {
+        let run = |checkout, began| RunIdentity {
             id: 9,
             checkout,
             began,
         };
         let much_later = 2 * KEPT.as_secs();
-        let mut mark = Mark::parse("peer_a", FAILED).unwrap();
+        let mut mark = DatabaseMark::parse("peer_a", FAILED).unwrap();
         assert!(mark.is_abandoned(run(2, 4), &[9]));
         assert!(!mark.is_abandoned(run(7, 4), &[9]));
         assert!(mark.is_abandoned(run(7, much_later), &[9]));

@@ -4,23 +4,23 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::initdb::Data;
-use super::process::Config;
-use super::psql::{Client, Logins};
+use super::initdb::DataDirectory;
+use super::process::ServerConfig;
+use super::psql::{DatabaseLogins, PsqlProgram};
 use super::server::Server;
-use super::steps::{self, Plan, SharedStep, Sharing, Step};
-use super::tool::Attempt;
+use super::steps::{self, SetupPlan, SetupStep, SharedStep, ToolSharing};
+use super::tool::ToolAttempt;
 use super::{dump, name, owner, policies};
 use crate::servers::error::{ErrorKind, Result, WithKind, print_note, print_note_once};
-use crate::servers::launch::{Edits, is_in_test_network};
+use crate::servers::launch::{OptionEdits, is_in_test_network};
 
 pub(super) async fn start(
-    config: Config,
+    config: ServerConfig,
     owner: Option<String>,
-    steps: Vec<Step>,
-    edits: &Edits,
+    steps: Vec<SetupStep>,
+    edits: &OptionEdits,
 ) -> Result<Server> {
-    let plan = Plan::new(steps, true);
+    let plan = SetupPlan::new(steps, true);
     let data = data_for(&config, owner.as_ref(), &plan).await?;
     let (peer, psql) = config.start(&data, &[], edits).await?;
 
@@ -37,7 +37,7 @@ pub(super) async fn start(
         );
     }
 
-    let logins = Logins {
+    let logins = DatabaseLogins {
         superuser: psql,
         owner,
     };
@@ -51,7 +51,11 @@ pub(super) async fn start(
     Ok(Server::new(peer, logins))
 }
 
-async fn data_for(config: &Config, owner: Option<&String>, plan: &Plan) -> Result<Data> {
+async fn data_for(
+    config: &ServerConfig,
+    owner: Option<&String>,
+    plan: &SetupPlan,
+) -> Result<DataDirectory> {
     // Without steps, all configurations share this start. With them, a wrong setting must not look
     // like a failed migration.
     let first = match plan.stages().next() {
@@ -61,10 +65,10 @@ async fn data_for(config: &Config, owner: Option<&String>, plan: &Plan) -> Resul
     let empty = empty_data(first, owner.cloned()).await;
     let mut data = empty.with_kind(ErrorKind::Start)?;
 
-    let mut sharing = Sharing {
+    let mut sharing = ToolSharing {
         socket_directory: PathBuf::new(),
         key: name::hash((config, owner)),
-        client: Client {
+        client: PsqlProgram {
             program: config.installation.directory.join("psql"),
             version: config.installation.version,
             is_existing: false,
@@ -88,14 +92,14 @@ async fn socket_directory() -> Result<PathBuf> {
 /// Returns the directory of a stopped server that has the password of this run, and the role
 /// `owner`.
 #[crate::shared(timetrap = "10m", crate = "crate")]
-async fn empty_data(config: Config, owner: Option<String>) -> Result<Data> {
+async fn empty_data(config: ServerConfig, owner: Option<String>) -> Result<DataDirectory> {
     let (peer, psql, session) = config.start_empty(&["fsync=off"]).await?;
     drop(session);
     if let Some(role) = &owner {
         owner::provide_on_own_server(&psql, role).await?;
     }
     peer.stop().await?;
-    Ok(Data {
+    Ok(DataDirectory {
         path: peer.priv_dir()?.join("data"),
         password: psql.url.password,
         lacks_versions: false,
@@ -106,15 +110,15 @@ async fn empty_data(config: Config, owner: Option<String>) -> Result<Data> {
 /// Returns the directory of a server that has run the steps on a copy of `source`, and has stopped.
 #[crate::shared(timetrap = "10m", crate = "crate")]
 async fn migrated_data(
-    config: Config,
+    config: ServerConfig,
     owner: Option<String>,
-    source: Data,
+    source: DataDirectory,
     steps: Vec<SharedStep>,
-) -> Result<Attempt<Data>> {
+) -> Result<ToolAttempt<DataDirectory>> {
     let (peer, psql) = config
-        .start(&source, &["fsync=off"], &Edits::default())
+        .start(&source, &["fsync=off"], &OptionEdits::default())
         .await?;
-    let logins = Logins {
+    let logins = DatabaseLogins {
         superuser: psql,
         owner,
     };
@@ -122,15 +126,15 @@ async fn migrated_data(
     let policy_note = policies::note_if_bypassed(&logins.of_test()).await;
     peer.stop().await?;
 
-    let Attempt::Done(applied) = applied else {
-        return Ok(Attempt::Abandoned);
+    let ToolAttempt::Done(applied) = applied else {
+        return Ok(ToolAttempt::Abandoned);
     };
     if let Some(note) = &policy_note
         && policy_note != source.policy_note
     {
         print_note(note);
     }
-    Ok(Attempt::Done(Data {
+    Ok(ToolAttempt::Done(DataDirectory {
         path: peer.priv_dir()?.join("data"),
         password: source.password,
         lacks_versions: source.lacks_versions || applied.lacks_versions,

@@ -2,9 +2,9 @@
 //!
 //! The role has the password of the server's superuser, so its URL differs only in the name.
 
-use super::admin::Admin;
+use super::admin::ServerAdmin;
 use super::mark::ROLE_COMMENT_PREFIX;
-use super::psql::Psql;
+use super::psql::PsqlLogin;
 use super::statements::{quote_identifier, quote_literal};
 use super::{existing, name};
 use crate::servers::error::{Error, ErrorKind, Result};
@@ -24,7 +24,7 @@ pub(super) fn check_name(role: &str) -> Result {
 
 /// Makes sure that the role exists on a server that tests share, and that it is an ordinary one.
 #[crate::shared(timetrap = "10m", crate = "crate")]
-pub(super) async fn provide_on_shared_server(server: Admin, role: String) -> Result {
+pub(super) async fn provide_on_shared_server(server: ServerAdmin, role: String) -> Result {
     // The server would log a refused `CREATE ROLE` with its password.
     let rights = server.sql(rights_query(&role)).await?;
     if rights == "cannot create" {
@@ -68,7 +68,7 @@ fn rights_query(role: &str) -> String {
 }
 
 /// Creates the role on the server of one test, and gives it the database of `superuser`.
-pub(super) async fn provide_on_own_server(superuser: &Psql, role: &str) -> Result {
+pub(super) async fn provide_on_own_server(superuser: &PsqlLogin, role: &str) -> Result {
     let script = format!(
         "{} ALTER DATABASE {} OWNER TO {};",
         create_script(superuser, role),
@@ -81,7 +81,7 @@ pub(super) async fn provide_on_own_server(superuser: &Psql, role: &str) -> Resul
 }
 
 /// Leaves an existing role as it is.
-fn create_script(superuser: &Psql, role: &str) -> String {
+fn create_script(superuser: &PsqlLogin, role: &str) -> String {
     let identifier = quote_identifier(role);
     let literal = quote_literal(role);
     let password = quote_literal(&superuser.url.password);
@@ -106,7 +106,7 @@ fn create_script(superuser: &Psql, role: &str) -> String {
 }
 
 /// Logs in as the role, and refuses it if row level security would not apply to it.
-async fn check_rights(superuser: &Psql, role: &str) -> Result {
+async fn check_rights(superuser: &PsqlLogin, role: &str) -> Result {
     let query = "SELECT rolsuper OR rolbypassrls FROM pg_catalog.pg_roles WHERE rolname = user";
     let answer = superuser.with_user(role).sql(query).await;
     if answer.map_err(|error| explain(error, superuser, role))? == "f" {
@@ -120,7 +120,7 @@ async fn check_rights(superuser: &Psql, role: &str) -> Result {
         .help("give `owner` another name"))
 }
 
-fn explain(error: Error, superuser: &Psql, role: &str) -> Error {
+fn explain(error: Error, superuser: &PsqlLogin, role: &str) -> Error {
     let error = error.below(format!("cannot create the role `{role}`, or log in as it"));
     if !superuser.is_existing {
         return error;

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::psql::{self, Psql};
+use super::psql::{self, PsqlLogin};
 
 /// Selects whether the role bypasses all policies, and then the first tables whose policies it
 /// bypasses. The tables of extensions are not the user's.
@@ -22,7 +22,7 @@ const MAX_NAMED_TABLES: usize = 3;
 const QUERY_LIMIT: Duration = Duration::from_secs(10);
 
 /// Returns a note if `database` has policies that do not apply to its user.
-pub(super) async fn note_if_bypassed(database: &Psql) -> Option<String> {
+pub(super) async fn note_if_bypassed(database: &PsqlLogin) -> Option<String> {
     // If the user cannot connect, the test itself reports that.
     let rows = psql::run(database.command(), BYPASSED_TABLES.into(), QUERY_LIMIT).await;
     note(&database.url.user, &rows.ok()?)

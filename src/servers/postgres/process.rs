@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::admin::Admin;
-use super::initdb::{Data, Initial, initdb};
-use super::installation::Installation;
+use super::admin::ServerAdmin;
+use super::initdb::{DataDirectory, InitialData, initdb};
+use super::installation::PostgresInstallation;
 use super::locale::{self, Locale};
-use super::psql::Psql;
-use super::session::Session;
+use super::psql::PsqlLogin;
+use super::session::PsqlSession;
 use crate::servers::error::{Error, Result};
-use crate::servers::launch::{Edits, launch};
-use crate::servers::settings::Settings;
-use crate::servers::url::Url;
+use crate::servers::launch::{OptionEdits, launch};
+use crate::servers::settings::ServerSettings;
+use crate::servers::url::DatabaseUrl;
 use crate::{Peer, Ready, Shutdown, Signal};
 
 /// Settings that hold whatever a distribution or the user has put into `postgresql.conf`.
@@ -39,10 +39,10 @@ const SHARED: &[&str] = &[
 
 /// Tests with equal values share a server.
 #[derive(Clone, Hash, Serialize, Deserialize)]
-pub(super) struct Config {
-    pub(super) installation: Installation,
+pub(super) struct ServerConfig {
+    pub(super) installation: PostgresInstallation,
     pub(super) locale: Locale,
-    pub(super) settings: Settings,
+    pub(super) settings: ServerSettings,
     /// The name and the source of each additional file.
     pub(super) files: Vec<(PathBuf, PathBuf)>,
 }
@@ -70,16 +70,16 @@ pub(super) fn objection(name: &str, value: &str) -> Option<&'static str> {
 
 /// Starts the server that the tests of a run share.
 #[crate::shared(timetrap = "10m", crate = "crate")]
-pub(super) async fn postgres_server(config: Config) -> Result<Admin> {
+pub(super) async fn postgres_server(config: ServerConfig) -> Result<ServerAdmin> {
     let (_, psql, session) = config.start_empty(SHARED).await?;
-    Admin::serve(psql, session)
+    ServerAdmin::serve(psql, session)
 }
 
-impl Config {
+impl ServerConfig {
     /// Returns the configuration without the user's settings and files.
     pub(super) fn without_changes(&self) -> Self {
         Self {
-            settings: Settings::default(),
+            settings: ServerSettings::default(),
             files: Vec::new(),
             ..self.clone()
         }
@@ -87,13 +87,16 @@ impl Config {
 
     /// Starts a server on the result of `initdb`, and gives it the password of this run. Also
     /// returns the session that has done so.
-    pub(super) async fn start_empty(self, defaults: &[&str]) -> Result<(Peer, Psql, Session)> {
+    pub(super) async fn start_empty(
+        self,
+        defaults: &[&str],
+    ) -> Result<(Peer, PsqlLogin, PsqlSession)> {
         let locale = self.locale.clone();
-        let Initial { data, run_password } =
+        let InitialData { data, run_password } =
             initdb(self.installation.clone(), locale.clone()).await?;
-        let (peer, mut psql) = self.start(&data, defaults, &Edits::default()).await?;
+        let (peer, mut psql) = self.start(&data, defaults, &OptionEdits::default()).await?;
 
-        let mut session = Session::open(psql.command())?;
+        let mut session = PsqlSession::open(psql.command())?;
         locale::refuse_unknown(&session.run(locale.query_unknown())?)?;
         session.run(format!(
             r"ALTER ROLE postgres PASSWORD '{run_password}';
@@ -106,10 +109,10 @@ impl Config {
     /// Starts a server on a copy of `data`. The user's settings take precedence over `defaults`.
     pub(super) async fn start(
         mut self,
-        data: &Data,
+        data: &DataDirectory,
         defaults: &[&str],
-        edits: &Edits,
-    ) -> Result<(Peer, Psql)> {
+        edits: &OptionEdits,
+    ) -> Result<(Peer, PsqlLogin)> {
         let port = self.settings.take_port()?;
         let arguments = self.arguments(port, defaults);
         let mut files = vec![data.path.clone()];
@@ -133,11 +136,11 @@ impl Config {
         };
         let peer = launch("postgres", port, edits, &options).await?;
 
-        let mut url = Url::new("postgres", peer.addr(port)).with_database("postgres");
+        let mut url = DatabaseUrl::new("postgres", peer.addr(port)).with_database("postgres");
         url.user = "postgres".to_owned();
         url.password = data.password.clone();
         url.query.push("sslmode=disable".to_owned());
-        let psql = Psql {
+        let psql = PsqlLogin {
             program: directory.join("psql"),
             url,
             version: self.installation.version,

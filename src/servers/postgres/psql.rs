@@ -10,16 +10,16 @@ use serde::{Deserialize, Serialize};
 use super::installation::postgres_variables;
 use crate::servers::blocking;
 use crate::servers::error::{Error, ErrorKind, Result};
-use crate::servers::url::Url;
+use crate::servers::url::DatabaseUrl;
 
 /// The time limit of a script. That of the test usually ends it earlier.
 pub(super) const LIMIT: Duration = Duration::from_secs(600);
 
 /// The way to one database of a server.
 #[derive(Clone, Serialize, Deserialize)]
-pub(in crate::servers) struct Psql {
+pub(in crate::servers) struct PsqlLogin {
     pub(super) program: PathBuf,
-    pub(super) url: Url,
+    pub(super) url: DatabaseUrl,
     /// The major version of the server.
     pub(super) version: u32,
     /// Whether the server is the user's, and outlives the run.
@@ -28,15 +28,15 @@ pub(in crate::servers) struct Psql {
 
 /// The two ways to log in to one database.
 #[derive(Clone)]
-pub(super) struct Logins {
+pub(super) struct DatabaseLogins {
     /// On an existing server, this is the user of its URL.
-    pub(super) superuser: Psql,
+    pub(super) superuser: PsqlLogin,
     /// The role of the option `owner`.
     pub(super) owner: Option<String>,
 }
 
-impl Logins {
-    pub(super) fn of_test(&self) -> Psql {
+impl DatabaseLogins {
+    pub(super) fn of_test(&self) -> PsqlLogin {
         match &self.owner {
             Some(owner) => self.superuser.with_user(owner),
             None => self.superuser.clone(),
@@ -45,7 +45,7 @@ impl Logins {
 
     /// The login of `as_superuser`. Policies may apply to the user of an existing server. Its
     /// statements then fail, and do not silently miss rows.
-    pub(super) fn seeing_all_rows(&self) -> Psql {
+    pub(super) fn seeing_all_rows(&self) -> PsqlLogin {
         let mut psql = self.superuser.clone();
         if psql.is_existing {
             let default_options = std::env::var("PGOPTIONS").unwrap_or_default();
@@ -55,17 +55,17 @@ impl Logins {
     }
 }
 
-/// A [`Psql`] whose database is not known yet.
+/// A [`PsqlLogin`] whose database is not known yet.
 #[derive(Clone)]
-pub(in crate::servers) struct Client {
+pub(in crate::servers) struct PsqlProgram {
     pub(super) program: PathBuf,
     pub(super) version: u32,
     pub(super) is_existing: bool,
 }
 
-impl Client {
-    pub(super) fn connected_to(self, url: Url) -> Psql {
-        Psql {
+impl PsqlProgram {
+    pub(super) fn connected_to(self, url: DatabaseUrl) -> PsqlLogin {
+        PsqlLogin {
             program: self.program,
             url,
             version: self.version,
@@ -74,7 +74,7 @@ impl Client {
     }
 }
 
-impl Psql {
+impl PsqlLogin {
     pub(super) fn with_database(&self, name: &str) -> Self {
         Self {
             url: self.url.with_database(name),
@@ -137,7 +137,7 @@ pub(super) fn quote_argument(text: &str) -> String {
     format!("'{}'", escaped.replace('\n', r"\n"))
 }
 
-/// Feeds `script` to a [`Psql::command`], and returns the rows.
+/// Feeds `script` to a [`PsqlLogin::command`], and returns the rows.
 pub(super) async fn run(command: Command, script: Vec<u8>, limit: Duration) -> Result<String> {
     refuse_nul(&script)?;
     let output = blocking::output(command, script, limit).await?;

@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use super::admin::Admin;
-use super::mark::{Mark, ROLE_COMMENT_PREFIX, Run};
-use super::psql::Psql;
-use super::session::Session;
+use super::admin::ServerAdmin;
+use super::mark::{DatabaseMark, ROLE_COMMENT_PREFIX, RunIdentity};
+use super::psql::PsqlLogin;
+use super::session::PsqlSession;
 use crate::servers::blocking;
 use crate::servers::error::{ErrorKind, Result, print_note};
 
@@ -35,16 +35,16 @@ const CANDIDATES: &str = "
         AND datname ~ '^peer_[a-z0-9_]+$' AND description ~ '^[a-z0-9_= ]+$'";
 
 /// Holds the lock of `run` until this process exits.
-pub(super) fn hold_lock(server: Psql, run: Run) -> Result {
+pub(super) fn hold_lock(server: PsqlLogin, run: RunIdentity) -> Result {
     let lock = format!("SELECT pg_advisory_lock_shared({LOCK_CLASS}, {})", run.id);
-    let mut session = Session::open(server.command())?;
+    let mut session = PsqlSession::open(server.command())?;
     session.run(&lock)?;
 
     blocking::spawn(move || {
         loop {
             std::thread::park_timeout(HEARTBEAT);
             if session.run(&lock).is_err()
-                && let Ok(new) = Session::open(server.command())
+                && let Ok(new) = PsqlSession::open(server.command())
             {
                 session = new;
                 // After an error, the next round connects again.
@@ -63,7 +63,7 @@ fn live_runs_query() -> String {
 /// Proof of ownership: this user has created the database, and it still has the name and the exact
 /// comment that a run has given it. That run holds no lock, and none of its databases has a client.
 /// The age only selects among such databases.
-pub(super) async fn drop_abandoned(server: &Admin, own: Run) -> Result {
+pub(super) async fn drop_abandoned(server: &ServerAdmin, own: RunIdentity) -> Result {
     let mut marks = abandoned(server, own).await?;
     if marks.iter().any(|mark| !mark.has_failed) {
         let wait = format!("SELECT pg_sleep({})", GRACE.as_secs());
@@ -72,7 +72,7 @@ pub(super) async fn drop_abandoned(server: &Admin, own: Run) -> Result {
         marks.retain(|mark| later.iter().any(|it| it.database == mark.database));
     }
 
-    for Mark { database, .. } in marks {
+    for DatabaseMark { database, .. } in marks {
         let statement = format!("DROP DATABASE IF EXISTS {database}");
         if let Err(error) = server.sql(statement).await {
             print_note(error.below(format!("the old database `{database}` stays")));
@@ -86,7 +86,7 @@ pub(super) async fn drop_abandoned(server: &Admin, own: Run) -> Result {
 /// Proof of ownership: the role has the comment that `peer` writes when it creates a role, with its
 /// own name. PostgreSQL keeps a role that owns an object, such as the database of a failed test, or
 /// that has a privilege on one.
-pub(super) fn drop_unused_roles(server: &Admin, own: Run) {
+pub(super) fn drop_unused_roles(server: &ServerAdmin, own: RunIdentity) {
     let script = format!(
         "DO $$ DECLARE unused name; BEGIN
             FOR unused IN SELECT rolname FROM pg_roles
@@ -104,7 +104,7 @@ pub(super) fn drop_unused_roles(server: &Admin, own: Run) {
     let _ = server.blocking_sql(&script, DROP_TIMEOUT);
 }
 
-async fn abandoned(server: &Admin, own: Run) -> Result<Vec<Mark>> {
+async fn abandoned(server: &ServerAdmin, own: RunIdentity) -> Result<Vec<DatabaseMark>> {
     // A run takes its lock before it creates a database, so the locks must be read last.
     let candidates = server.sql(CANDIDATES.to_owned()).await?;
     let locks = server.sql(live_runs_query()).await?;
@@ -114,7 +114,7 @@ async fn abandoned(server: &Admin, own: Run) -> Result<Vec<Mark>> {
     for row in candidates.lines() {
         let columns: Vec<&str> = row.split('|').collect();
         if let [database, has_client, comment] = columns[..]
-            && let Some(mark) = Mark::parse(database, comment)
+            && let Some(mark) = DatabaseMark::parse(database, comment)
         {
             if has_client == "t" {
                 live_runs.push(mark.run.id);

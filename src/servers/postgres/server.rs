@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::psql::{Logins, Psql};
+use super::psql::{DatabaseLogins, PsqlLogin};
 use crate::Peer;
 use crate::servers::error::Error;
 use crate::servers::launch::stands_for_peer;
@@ -23,15 +23,15 @@ use crate::servers::launch::stands_for_peer;
 pub struct Server {
     peer: Peer,
     /// The login of this handle.
-    psql: Psql,
-    superuser: Psql,
+    psql: PsqlLogin,
+    superuser: PsqlLogin,
     url: String,
 }
 
 stands_for_peer!(Server);
 
 impl Server {
-    pub(super) fn new(peer: Peer, logins: Logins) -> Self {
+    pub(super) fn new(peer: Peer, logins: DatabaseLogins) -> Self {
         let psql = logins.of_test();
         Self {
             peer,
@@ -45,7 +45,7 @@ impl Server {
     /// [`Database::as_superuser`](super::Database::as_superuser) does.
     #[must_use = "the original handle keeps its role"]
     pub fn as_superuser(&self) -> Self {
-        let logins = Logins {
+        let logins = DatabaseLogins {
             superuser: self.superuser.clone(),
             owner: None,
         };

@@ -3,23 +3,23 @@
 use std::process::Command;
 
 use super::{name, psql};
-use crate::servers::conversation::{Answer, Conversation};
+use crate::servers::conversation::{CommandAnswer, InteractiveCommand};
 use crate::servers::error::{Error, ErrorKind, Result};
 
 /// A running [`Psql::command`](psql::Psql::command). Its methods block. After an error, the session
 /// has ended.
-pub(super) struct Session {
-    psql: Conversation,
+pub(super) struct PsqlSession {
+    psql: InteractiveCommand,
     /// `psql` prints this line after the rows of each script.
     end_mark: String,
     sent_lines: usize,
 }
 
-impl Session {
+impl PsqlSession {
     /// A failure to connect is the error of the first script.
     pub(super) fn open(command: Command) -> Result<Self> {
         Ok(Self {
-            psql: Conversation::start(command, psql::LIMIT).map_err(cannot_run)?,
+            psql: InteractiveCommand::start(command, psql::LIMIT).map_err(cannot_run)?,
             end_mark: name::random(),
             sent_lines: 0,
         })
@@ -35,8 +35,10 @@ impl Session {
         let earlier_lines = self.sent_lines;
         self.sent_lines += String::from_utf8_lossy(&input).lines().count();
         match self.psql.ask(input, &self.end_mark).map_err(cannot_run)? {
-            Answer::Output(stdout) => Ok(psql::rows(&stdout)),
-            Answer::Exited { status, stderr } => Err(psql::failure(status, &stderr, earlier_lines)),
+            CommandAnswer::Output(stdout) => Ok(psql::rows(&stdout)),
+            CommandAnswer::Exited { status, stderr } => {
+                Err(psql::failure(status, &stderr, earlier_lines))
+            }
         }
     }
 }

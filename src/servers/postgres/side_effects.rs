@@ -5,12 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use super::admin::Admin;
+use super::admin::ServerAdmin;
 use crate::servers::error::Result;
 
 /// Selects a row for each property of a role, and of a database that belongs to no test. Its
-/// columns are the fields of [`Property`]. The memberships of a superuser have no effect, and the
-/// user of an existing server becomes a member of the roles that it creates.
+/// columns are the fields of [`ServerProperty`]. The memberships of a superuser have no effect, and
+/// the user of an existing server becomes a member of the roles that it creates.
 const PROPERTIES: &str = r"
     SELECT concat_ws(E'\t', 'database', datname, '', md5(concat(datacl, ARRAY(
         SELECT setconfig::text FROM pg_db_role_setting
@@ -36,7 +36,7 @@ const PASSWORDS_QUERY: &str = r"
     SELECT concat_ws(E'\t', 'password', rolname, '', md5(concat(rolpassword))) FROM pg_authid";
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Property {
+struct ServerProperty {
     kind: PropertyKind,
     /// The name of the database or of the role.
     subject: String,
@@ -56,10 +56,10 @@ enum PropertyKind {
 }
 
 /// The properties of a server at one moment.
-pub(super) struct ServerSnapshot(BTreeSet<Property>);
+pub(super) struct ServerSnapshot(BTreeSet<ServerProperty>);
 
 impl ServerSnapshot {
-    pub(super) async fn take(server: &Admin) -> Result<Self> {
+    pub(super) async fn take(server: &ServerAdmin) -> Result<Self> {
         let mut query = PROPERTIES.to_owned();
         if !server.psql.is_existing {
             query += PASSWORDS_QUERY;
@@ -68,7 +68,7 @@ impl ServerSnapshot {
     }
 
     /// Prints a note for each change since this snapshot.
-    pub(super) async fn note_changes(&self, server: &Admin) {
+    pub(super) async fn note_changes(&self, server: &ServerAdmin) {
         // If the server does not answer, the next statement of the test reports that.
         let Ok(after) = Self::take(server).await else {
             return;
@@ -79,13 +79,13 @@ impl ServerSnapshot {
     }
 
     fn parse(rows: &str) -> Self {
-        Self(rows.lines().filter_map(Property::parse).collect())
+        Self(rows.lines().filter_map(ServerProperty::parse).collect())
     }
 
     fn changes(&self, after: &Self, is_existing: bool) -> BTreeSet<String> {
         // Migrations may create roles, and other users of a server may create or drop databases.
         // But the setting of a new role also applies where other migrations use that role.
-        let is_side_effect = |Property { kind, subject, .. }: &&Property| match kind {
+        let is_side_effect = |ServerProperty { kind, subject, .. }: &&ServerProperty| match kind {
             PropertyKind::DatabaseSettings => self.has(*kind, subject) && after.has(*kind, subject),
             PropertyKind::RoleSetting => true,
             _ => self.has(PropertyKind::RoleAttributes, subject),
@@ -104,7 +104,7 @@ impl ServerSnapshot {
     }
 }
 
-impl Property {
+impl ServerProperty {
     fn parse(row: &str) -> Option<Self> {
         let mut columns = row.split('\t');
         let kind = match columns.next()? {

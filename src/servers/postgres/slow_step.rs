@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::psql::{self, Psql};
+use super::psql::{self, PsqlLogin};
 
 /// Describes each other session of the database in one line.
 const SESSIONS: &str = r"
@@ -20,13 +20,13 @@ const LIMIT: Duration = Duration::from_secs(5);
 
 /// Calls `step`, which works on `database`. While that takes long, prints where it waits and what
 /// the sessions of the database are doing.
-pub(super) fn watch<T>(subject: &str, database: &Psql, step: impl FnOnce() -> T) -> T {
+pub(super) fn watch<T>(subject: &str, database: &PsqlLogin, step: impl FnOnce() -> T) -> T {
     let database = database.clone();
     let describe = move || describe_sessions(&database);
     crate::watch_slow_step(subject, describe, step)
 }
 
-fn describe_sessions(database: &Psql) -> Vec<String> {
+fn describe_sessions(database: &PsqlLogin) -> Vec<String> {
     match crate::block_on(psql::run(database.command(), SESSIONS.into(), LIMIT)) {
         Ok(rows) if rows.is_empty() => vec!["it has no connection to its database".to_owned()],
         Ok(rows) => rows.lines().map(str::to_owned).collect(),

@@ -2,20 +2,20 @@
 
 use std::path::PathBuf;
 
-use super::steps::{Action, Step};
+use super::steps::{SetupStep, StepAction};
 use crate::servers::error::{Error, ErrorKind, Result, WithKind};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct StepList {
     /// A step for each call of the builder.
-    written: Vec<Step>,
+    written: Vec<SetupStep>,
     /// Whether `as_superuser` was called before any step.
     has_stray_modifier: bool,
 }
 
 impl StepList {
-    pub(super) fn push(&mut self, action: Action) {
-        self.written.push(Step {
+    pub(super) fn push(&mut self, action: StepAction) {
+        self.written.push(SetupStep {
             action,
             as_superuser: false,
         });
@@ -30,7 +30,7 @@ impl StepList {
 
     /// Returns the steps in the order in which they run, with resolved paths. Warns if the test
     /// seems to expect another order.
-    pub(super) fn resolve(&self) -> Result<Vec<Step>> {
+    pub(super) fn resolve(&self) -> Result<Vec<SetupStep>> {
         if self.has_stray_modifier {
             return Err(ErrorKind::InvalidInput.error(
                 "`as_superuser` applies to the step before it; write it after `migrate_with`, \
@@ -44,20 +44,20 @@ impl StepList {
         let mut steps = self.in_running_order();
         for step in &mut steps {
             match &mut step.action {
-                Action::Migrations(paths) => *paths = resolve_paths("migrations", paths)?,
-                Action::Fixtures(paths) => *paths = resolve_paths("fixtures", paths)?,
-                Action::Tool(_) => {}
+                StepAction::Migrations(paths) => *paths = resolve_paths("migrations", paths)?,
+                StepAction::Fixtures(paths) => *paths = resolve_paths("fixtures", paths)?,
+                StepAction::Tool(_) => {}
             }
         }
         Ok(steps)
     }
 
     /// Moves the fixtures to the end, and joins the neighbours that can share a session.
-    fn in_running_order(&self) -> Vec<Step> {
+    fn in_running_order(&self) -> Vec<SetupStep> {
         let migrations = self.written.iter().filter(|step| step.is_migration());
         let fixtures = self.written.iter().filter(|step| step.fixtures().is_some());
 
-        let mut steps: Vec<Step> = Vec::new();
+        let mut steps: Vec<SetupStep> = Vec::new();
         for step in migrations.chain(fixtures) {
             let last_with_same_role = steps
                 .last_mut()
@@ -66,8 +66,8 @@ impl StepList {
                 last_with_same_role.map(|last| &mut last.action),
                 &step.action,
             ) {
-                (Some(Action::Migrations(paths)), Action::Migrations(more))
-                | (Some(Action::Fixtures(paths)), Action::Fixtures(more)) => {
+                (Some(StepAction::Migrations(paths)), StepAction::Migrations(more))
+                | (Some(StepAction::Fixtures(paths)), StepAction::Fixtures(more)) => {
                     paths.extend_from_slice(more);
                 }
                 _ => steps.push(step.clone()),
@@ -77,9 +77,11 @@ impl StepList {
     }
 
     fn fixtures_between_migrations(&self) -> Option<&[PathBuf]> {
-        let first = self.written.iter().position(Step::is_migration)?;
-        let last = self.written.iter().rposition(Step::is_migration)?;
-        self.written[first..last].iter().find_map(Step::fixtures)
+        let first = self.written.iter().position(SetupStep::is_migration)?;
+        let last = self.written.iter().rposition(SetupStep::is_migration)?;
+        self.written[first..last]
+            .iter()
+            .find_map(SetupStep::fixtures)
     }
 }
 
@@ -117,9 +119,9 @@ mod tests {
         for word in words.split(' ') {
             match word {
                 "!" => list.run_last_as_superuser(),
-                "f" => list.push(Action::Fixtures(Vec::new())),
-                _ if word.starts_with('f') => list.push(Action::Fixtures(vec![word.into()])),
-                _ => list.push(Action::Migrations(vec![word.into()])),
+                "f" => list.push(StepAction::Fixtures(Vec::new())),
+                _ if word.starts_with('f') => list.push(StepAction::Fixtures(vec![word.into()])),
+                _ => list.push(StepAction::Migrations(vec![word.into()])),
             }
         }
         list
@@ -129,7 +131,7 @@ mod tests {
     fn running_order(words: &str) -> String {
         let mut steps = Vec::new();
         for step in list(words).in_running_order() {
-            let (Action::Migrations(paths) | Action::Fixtures(paths)) = &step.action else {
+            let (StepAction::Migrations(paths) | StepAction::Fixtures(paths)) = &step.action else {
                 panic!("the list has no tool");
             };
             let paths: Vec<_> = paths.iter().map(|it| it.to_string_lossy()).collect();

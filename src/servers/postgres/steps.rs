@@ -6,8 +6,8 @@ use std::sync::Once;
 use serde::{Deserialize, Serialize};
 
 use super::name::hash;
-use super::psql::{Client, Logins, Psql};
-use super::tool::{Attempt, Offer, Tool, ask_for_run};
+use super::psql::{DatabaseLogins, PsqlLogin, PsqlProgram};
+use super::tool::{ErasedTool, ToolAttempt, ToolOffer, ask_for_run};
 use super::{plain, slow_step};
 use crate::Scope;
 use crate::servers::blocking::unblocked;
@@ -15,15 +15,15 @@ use crate::servers::error::{ErrorKind, Result, print_note};
 
 /// A step, as the process of a test has it.
 #[derive(Clone, Debug)]
-pub(super) struct Step {
-    pub(super) action: Action,
+pub(super) struct SetupStep {
+    pub(super) action: StepAction,
     pub(super) as_superuser: bool,
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Action {
+pub(super) enum StepAction {
     Migrations(Vec<PathBuf>),
-    Tool(Tool),
+    Tool(ErasedTool),
     Fixtures(Vec<PathBuf>),
 }
 
@@ -54,25 +54,27 @@ const MISSING_RIGHT_MESSAGES: [&str; 7] = [
 
 /// Divides the steps of a builder by where they run.
 #[derive(Default)]
-pub(super) struct Plan {
+pub(super) struct SetupPlan {
     /// These make a template.
-    migrations: Vec<Step>,
+    migrations: Vec<SetupStep>,
     /// These make a second template from the first.
-    fixtures: Vec<Step>,
+    fixtures: Vec<SetupStep>,
     /// These run on the database of each test: a tool that cannot be shared, and all that follows.
-    pub(super) for_each_test: Vec<Step>,
+    pub(super) for_each_test: Vec<SetupStep>,
 }
 
-impl Plan {
-    pub(super) fn new(steps: Vec<Step>, has_sockets: bool) -> Self {
+impl SetupPlan {
+    pub(super) fn new(steps: Vec<SetupStep>, has_sockets: bool) -> Self {
         let mut plan = Self::default();
         for step in steps {
             match step.action {
                 _ if !plan.for_each_test.is_empty() => plan.for_each_test.push(step),
-                Action::Tool(Tool { identity, .. }) if identity.is_none() || !has_sockets => {
+                StepAction::Tool(ErasedTool { identity, .. })
+                    if identity.is_none() || !has_sockets =>
+                {
                     plan.for_each_test.push(step);
                 }
-                Action::Fixtures(_) => plan.fixtures.push(step),
+                StepAction::Fixtures(_) => plan.fixtures.push(step),
                 _ => plan.migrations.push(step),
             }
         }
@@ -82,11 +84,11 @@ impl Plan {
     pub(super) fn shares_a_tool(&self) -> bool {
         self.migrations
             .iter()
-            .any(|it| matches!(it.action, Action::Tool(_)))
+            .any(|it| matches!(it.action, StepAction::Tool(_)))
     }
 
     /// The steps of each template, and the kind of their errors.
-    pub(super) fn stages(&self) -> impl Iterator<Item = (&Vec<Step>, ErrorKind)> {
+    pub(super) fn stages(&self) -> impl Iterator<Item = (&Vec<SetupStep>, ErrorKind)> {
         [
             (&self.migrations, ErrorKind::Migration),
             (&self.fixtures, ErrorKind::Fixture),
@@ -96,7 +98,7 @@ impl Plan {
     }
 
     /// Runs the steps that no template has.
-    pub(super) async fn finish(self, logins: Logins) -> Result {
+    pub(super) async fn finish(self, logins: DatabaseLogins) -> Result {
         let scope = crate::scope();
         unblocked(move || {
             let _entered = scope.as_ref().map(Scope::enter);
@@ -115,24 +117,24 @@ impl Plan {
 const MOST_ATTEMPTS: u32 = 5;
 
 /// Where the tests that share a template offer their tools.
-pub(super) struct Sharing {
+pub(super) struct ToolSharing {
     pub(super) socket_directory: PathBuf,
     /// A hash of all that tells two templates with equal steps apart.
     pub(super) key: u64,
-    pub(super) client: Client,
+    pub(super) client: PsqlProgram,
 }
 
-impl Sharing {
+impl ToolSharing {
     /// Calls a shared function with the steps, and offers to run their tools meanwhile. After an
     /// abandoned attempt, the remaining tests call it again with new sockets.
-    pub(super) async fn call<T, F: Future<Output = Result<Attempt<T>>>>(
+    pub(super) async fn call<T, F: Future<Output = Result<ToolAttempt<T>>>>(
         &self,
-        steps: &[Step],
+        steps: &[SetupStep],
         shared_function: impl Fn(Vec<SharedStep>) -> F,
     ) -> Result<T> {
         for attempt in 0..MOST_ATTEMPTS {
             let (shared_steps, _offers) = self.offer(steps, attempt)?;
-            if let Attempt::Done(result) = shared_function(shared_steps).await? {
+            if let ToolAttempt::Done(result) = shared_function(shared_steps).await? {
                 return Ok(result);
             }
         }
@@ -140,18 +142,22 @@ impl Sharing {
         Err(ErrorKind::Migration.error(text))
     }
 
-    fn offer(&self, steps: &[Step], attempt: u32) -> Result<(Vec<SharedStep>, Vec<Offer>)> {
-        let identities: Vec<u64> = steps.iter().map(Step::identity).collect();
+    fn offer(
+        &self,
+        steps: &[SetupStep],
+        attempt: u32,
+    ) -> Result<(Vec<SharedStep>, Vec<ToolOffer>)> {
+        let identities: Vec<u64> = steps.iter().map(SetupStep::identity).collect();
         let mut shared_steps = Vec::new();
         let mut offers = Vec::new();
         for (index, step) in steps.iter().cloned().enumerate() {
             let action = match step.action {
-                Action::Migrations(paths) => SharedAction::Migrations(paths),
-                Action::Fixtures(paths) => SharedAction::Fixtures(paths),
-                Action::Tool(tool) => {
+                StepAction::Migrations(paths) => SharedAction::Migrations(paths),
+                StepAction::Fixtures(paths) => SharedAction::Fixtures(paths),
+                StepAction::Tool(tool) => {
                     let name = hash((self.key, &identities, index, attempt));
                     let socket = self.socket_directory.join(format!("{name:016x}"));
-                    offers.extend(Offer::make(&socket, tool, self.client.clone())?);
+                    offers.extend(ToolOffer::make(&socket, tool, self.client.clone())?);
                     SharedAction::Tool { socket }
                 }
             };
@@ -164,30 +170,30 @@ impl Sharing {
     }
 }
 
-impl Step {
+impl SetupStep {
     pub(super) fn is_migration(&self) -> bool {
-        !matches!(self.action, Action::Fixtures(_))
+        !matches!(self.action, StepAction::Fixtures(_))
     }
 
     /// Returns the files of a step that loads at least one fixture.
     pub(super) fn fixtures(&self) -> Option<&[PathBuf]> {
         match &self.action {
-            Action::Fixtures(paths) if !paths.is_empty() => Some(paths),
+            StepAction::Fixtures(paths) if !paths.is_empty() => Some(paths),
             _ => None,
         }
     }
 
     fn identity(&self) -> u64 {
         let action = match &self.action {
-            Action::Migrations(paths) | Action::Fixtures(paths) => hash(paths),
-            Action::Tool(tool) => hash(tool.identity),
+            StepAction::Migrations(paths) | StepAction::Fixtures(paths) => hash(paths),
+            StepAction::Tool(tool) => hash(tool.identity),
         };
         hash((action, self.as_superuser))
     }
 }
 
-impl Action {
-    fn run(&self, database: &Psql) -> Result {
+impl StepAction {
+    fn run(&self, database: &PsqlLogin) -> Result {
         match self {
             Self::Migrations(paths) => migrate(database, paths).map(drop),
             Self::Fixtures(paths) => load_fixtures(database, paths),
@@ -203,9 +209,9 @@ impl Action {
 
 /// Runs a step with its role. If that is the owner and lacks a right, the error says what to write.
 fn run_as<T>(
-    logins: &Logins,
+    logins: &DatabaseLogins,
     as_superuser: bool,
-    step: impl FnOnce(&Psql) -> Result<T>,
+    step: impl FnOnce(&PsqlLogin) -> Result<T>,
 ) -> Result<T> {
     let Some(owner) = &logins.owner else {
         return step(&logins.superuser);
@@ -234,20 +240,20 @@ fn run_as<T>(
     })
 }
 
-fn migrate(database: &Psql, paths: &[PathBuf]) -> Result<Applied> {
+fn migrate(database: &PsqlLogin, paths: &[PathBuf]) -> Result<AppliedSteps> {
     let migrated = slow_step::watch("a migration", database, || plain::migrate(database, paths))?;
-    Ok(Applied {
+    Ok(AppliedSteps {
         lacks_versions: !migrated.has_version_table,
     })
 }
 
-fn load_fixtures(database: &Psql, paths: &[PathBuf]) -> Result {
+fn load_fixtures(database: &PsqlLogin, paths: &[PathBuf]) -> Result {
     slow_step::watch("a fixture", database, || {
         plain::load_fixtures(database, paths)
     })
 }
 
-fn note_captures(tool: &Tool) {
+fn note_captures(tool: &ErasedTool) {
     static NOTED: Once = Once::new();
     NOTED.call_once(|| {
         print_note(format!(
@@ -259,13 +265,16 @@ fn note_captures(tool: &Tool) {
 }
 
 /// What the steps of a shared function have left.
-pub(super) struct Applied {
+pub(super) struct AppliedSteps {
     /// Whether only SQL files have migrated the database, and no table records their versions.
     pub(super) lacks_versions: bool,
 }
 
 /// Runs the steps of a shared function.
-pub(super) async fn apply(steps: Vec<SharedStep>, logins: Logins) -> Result<Attempt<Applied>> {
+pub(super) async fn apply(
+    steps: Vec<SharedStep>,
+    logins: DatabaseLogins,
+) -> Result<ToolAttempt<AppliedSteps>> {
     unblocked(move || {
         let mut lacks_versions = false;
         for step in steps {
@@ -281,14 +290,14 @@ pub(super) async fn apply(steps: Vec<SharedStep>, logins: Logins) -> Result<Atte
                 SharedAction::Tool { socket } => {
                     let attempt =
                         run_as(&logins, as_superuser, |it| ask_for_run(&socket, &it.url))?;
-                    if let Attempt::Abandoned = attempt {
-                        return Ok(Attempt::Abandoned);
+                    if let ToolAttempt::Abandoned = attempt {
+                        return Ok(ToolAttempt::Abandoned);
                     }
                     lacks_versions = false;
                 }
             }
         }
-        Ok(Attempt::Done(Applied { lacks_versions }))
+        Ok(ToolAttempt::Done(AppliedSteps { lacks_versions }))
     })
     .await
 }

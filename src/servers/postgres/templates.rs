@@ -1,27 +1,27 @@
 //! The way from a builder's steps to the database of a test, through the templates of the run.
 
-use super::admin::Admin;
-use super::database::{Database, Source, Template};
+use super::admin::ServerAdmin;
+use super::database::{Database, DatabaseSource, Template};
 use super::locale::{self, Locale};
 use super::name::hash;
 use super::owner;
-use super::psql::Client;
-use super::steps::{self, Plan, SharedStep, Sharing, Step};
-use super::tool::Attempt;
+use super::psql::PsqlProgram;
+use super::steps::{self, SetupPlan, SetupStep, SharedStep, ToolSharing};
+use super::tool::ToolAttempt;
 use crate::servers::error::{ErrorKind, Result, WithKind, print_note};
 
 /// Creates the calling test's database. `locale` is only for an existing server.
 pub(super) async fn database(
-    server: Admin,
+    server: ServerAdmin,
     locale: Locale,
     owner: Option<String>,
-    steps: Vec<Step>,
+    steps: Vec<SetupStep>,
 ) -> Result<Database> {
     let has_steps = !steps.is_empty();
-    let plan = Plan::new(steps, server.socket_directory.is_some());
+    let plan = SetupPlan::new(steps, server.socket_directory.is_some());
     let is_existing = server.psql.is_existing;
 
-    let mut source = Source::empty();
+    let mut source = DatabaseSource::empty();
     if is_existing {
         let empty = empty_template(server.clone(), locale.clone()).await;
         source = empty.with_kind(ErrorKind::Database)?.as_source();
@@ -32,10 +32,10 @@ pub(super) async fn database(
     }
     source.owner = owner.clone();
 
-    let sharing = Sharing {
+    let sharing = ToolSharing {
         socket_directory: server.socket_directory.clone().unwrap_or_default(),
         key: hash((locale, owner)),
-        client: Client {
+        client: PsqlProgram {
             program: server.psql.program.clone(),
             version: server.psql.version,
             is_existing,
@@ -65,12 +65,12 @@ pub(super) async fn database(
 /// Copies `template1` of an existing server, which may have extensions that the user cannot
 /// create. Any client of `template1` prevents that, so a run copies it only once.
 #[crate::shared(timetrap = "10m", crate = "crate")]
-async fn empty_template(server: Admin, locale: Locale) -> Result<Template> {
+async fn empty_template(server: ServerAdmin, locale: Locale) -> Result<Template> {
     let copy = async |name: &str| {
-        let source = Source {
+        let source = DatabaseSource {
             template: name.to_owned(),
             options: locale.create_options(server.psql.version),
-            ..Source::empty()
+            ..DatabaseSource::empty()
         };
         Database::create_for_template(&server, source).await
     };
@@ -102,10 +102,10 @@ async fn empty_template(server: Admin, locale: Locale) -> Result<Template> {
 /// Runs the steps on a copy of `source`.
 #[crate::shared(timetrap = "10m", crate = "crate")]
 async fn template(
-    server: Admin,
-    source: Source,
+    server: ServerAdmin,
+    source: DatabaseSource,
     steps: Vec<SharedStep>,
-) -> Result<Attempt<Template>> {
+) -> Result<ToolAttempt<Template>> {
     let lacked_versions = source.lacks_versions;
     let database = Database::create_for_template(&server, source).await?;
     let alter = async |action: &str| {
@@ -122,8 +122,8 @@ async fn template(
     let attempt = steps::apply(steps, database.logins()).await;
     // Steps that have failed may have changed a role, too.
     database.note_effects_of_schema().await;
-    let Attempt::Done(applied) = attempt? else {
-        return Ok(Attempt::Abandoned);
+    let ToolAttempt::Done(applied) = attempt? else {
+        return Ok(ToolAttempt::Abandoned);
     };
     if !server.psql.is_existing {
         alter("RESET log_min_messages").await?;
@@ -131,5 +131,5 @@ async fn template(
 
     let mut template = database.close_as_template().await?;
     template.lacks_versions = lacked_versions || applied.lacks_versions;
-    Ok(Attempt::Done(template))
+    Ok(ToolAttempt::Done(template))
 }

@@ -5,6 +5,6 @@ mod identity;
 mod offer;
 mod ok_value;
 
+pub(super) use function::ErasedTool;
 pub use function::MigrationTool;
-pub(super) use function::Tool;
-pub(super) use offer::{Attempt, Offer, ask_for_run};
+pub(super) use offer::{ToolAttempt, ToolOffer, ask_for_run};

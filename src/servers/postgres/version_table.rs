@@ -1,7 +1,7 @@
 //! Recognizes the tables in which migration tools record their versions. `migrations` fills none
 //! of them, so such a table is a reason to recommend `migrate_with`.
 
-use super::psql::{Psql, quote_argument};
+use super::psql::{PsqlLogin, quote_argument};
 
 const TABLES: &[&str] = &[
     "__diesel_schema_migrations",
@@ -34,8 +34,8 @@ pub(super) fn query() -> String {
 }
 
 /// Like [`query`], for a session of `server` that asks about `copy`, a copy of `template`.
-pub(super) fn query_in_copy(server: &Psql, copy: &str, template: &str) -> String {
-    let connect = |psql: &Psql| {
+pub(super) fn query_in_copy(server: &PsqlLogin, copy: &str, template: &str) -> String {
+    let connect = |psql: &PsqlLogin| {
         let url = psql.url.for_libpq().to_string();
         format!("\\connect {}", quote_argument(&url))
     };

@@ -11,15 +11,15 @@ use super::existing::{ExistingServer, URL_VARIABLE};
 use super::handles::{RedisDatabase, RedisServer};
 use super::test_lease::lease_for_test;
 use crate::servers::error::{Error, ErrorKind, WithKind};
-use crate::servers::hold::Hold;
-use crate::servers::launch::{Edits, launch};
-use crate::servers::programs::{Product, Program, package_directory};
-use crate::servers::settings::{Settings, refuse_for_existing};
-use crate::servers::url::Url;
+use crate::servers::hold::HandleCount;
+use crate::servers::launch::{OptionEdits, launch};
+use crate::servers::programs::{ProgramWithArgs, ServerProduct, package_directory};
+use crate::servers::settings::{ServerSettings, refuse_for_existing};
+use crate::servers::url::DatabaseUrl;
 use crate::servers::versions::Versions;
 use crate::{Peer, Ready, StartOptions};
 
-const REDIS_PRODUCT: Product = Product {
+const REDIS_PRODUCT: ServerProduct = ServerProduct {
     name: "Redis or Valkey",
     bin_variable: "PEER_REDIS_BIN",
     places: &[
@@ -114,8 +114,8 @@ pub fn redis() -> Redis {
 #[must_use = "nothing starts until you call `database` or `start`"]
 pub struct Redis {
     versions: Versions,
-    settings: Settings,
-    edits: Edits,
+    settings: ServerSettings,
+    edits: OptionEdits,
 }
 
 impl Redis {
@@ -157,9 +157,9 @@ impl Redis {
     /// Fails if an option is refused, the program is missing, the server does not start, or an
     /// existing server has no free database.
     pub async fn database(self) -> Result<RedisDatabase, Error> {
-        let Some(server) = Url::of_variable(URL_VARIABLE, &["redis", "valkey"])? else {
+        let Some(server) = DatabaseUrl::of_variable(URL_VARIABLE, &["redis", "valkey"])? else {
             let (peer, url) = self.launch(StartOptions::new(), "").await?;
-            return Ok(RedisDatabase::new(url, Hold::default(), Some(peer)));
+            return Ok(RedisDatabase::new(url, HandleCount::default(), Some(peer)));
         };
         let options = [
             ("setting", !self.settings.all().is_empty()),
@@ -184,7 +184,11 @@ impl Redis {
         Ok(RedisServer::new(peer, url))
     }
 
-    async fn launch(mut self, base: StartOptions, defaults: &str) -> Result<(Peer, Url), Error> {
+    async fn launch(
+        mut self,
+        base: StartOptions,
+        defaults: &str,
+    ) -> Result<(Peer, DatabaseUrl), Error> {
         self.settings.check(reason_to_refuse_setting)?;
         let program = find_redis(package_directory(), self.versions)
             .await
@@ -217,7 +221,7 @@ impl Redis {
                 .ready(Ready::Line("Ready to accept connections"))
         };
         let peer = launch("redis", port, &self.edits, &options).await?;
-        let mut url = Url::new("redis", peer.addr(port)).with_database("0");
+        let mut url = DatabaseUrl::new("redis", peer.addr(port)).with_database("0");
         url.password = password;
         Ok((peer, url))
     }
@@ -255,17 +259,17 @@ fn reason_to_refuse_setting(name: &str, value: &str) -> Option<&'static str> {
 
 /// Redis has no tool that names its directory. So a shell starts the shim in the package, and the
 /// server then returns to its own directory. The server's first argument is its configuration file.
-fn resolve_shim(shim: &Path, package: &Path) -> Option<Program> {
+fn resolve_shim(shim: &Path, package: &Path) -> Option<ProgramWithArgs> {
     let script =
         r#"own=$PWD file=$PWD/$2; cd "$1" && shift 2 && exec "$0" "$file" "$@" --dir "$own""#;
-    Some(Program {
+    Some(ProgramWithArgs {
         path: "/bin/sh".into(),
         args: vec!["-c".into(), script.into(), shim.into(), package.into()],
     })
 }
 
 #[crate::shared(crate = "crate")]
-async fn find_redis(package: PathBuf, versions: Versions) -> Result<Program, Error> {
+async fn find_redis(package: PathBuf, versions: Versions) -> Result<ProgramWithArgs, Error> {
     let conda = versions.package_suffix("=");
     let help = format!(
         "run `apt-get install redis-server`, `dnf install valkey`, `brew install redis` or \

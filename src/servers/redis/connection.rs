@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::reply::{RedisReply, read_reply};
 use crate::servers::error::{ErrorKind, Result};
-use crate::servers::url::Url;
+use crate::servers::url::DatabaseUrl;
 
 const IO_TIME_LIMIT: Duration = Duration::from_secs(60);
 
@@ -15,7 +15,7 @@ pub(super) struct RedisConnection(BufReader<TcpStream>);
 
 impl RedisConnection {
     /// Connects, logs in, and selects the URL's database.
-    pub(super) fn open(url: &Url) -> Result<Self> {
+    pub(super) fn open(url: &DatabaseUrl) -> Result<Self> {
         let stream = connect_to_any_address(url).map_err(|error| {
             ErrorKind::Connection.io_error(format!("cannot connect to {url}"), error)
         })?;
@@ -29,7 +29,7 @@ impl RedisConnection {
         Ok(connection)
     }
 
-    fn log_in(&mut self, url: &Url) -> Result {
+    fn log_in(&mut self, url: &DatabaseUrl) -> Result {
         let mut words = vec!["AUTH", &url.user, &url.password];
         words.retain(|word| !word.is_empty());
         if let Err(why) = self.request(&words)? {
@@ -91,7 +91,7 @@ impl RedisConnection {
     }
 }
 
-fn connect_to_any_address(url: &Url) -> io::Result<TcpStream> {
+fn connect_to_any_address(url: &DatabaseUrl) -> io::Result<TcpStream> {
     let mut last_error = io::ErrorKind::AddrNotAvailable.into();
     for address in (url.host.as_str(), url.port()).to_socket_addrs()? {
         match TcpStream::connect_timeout(&address, IO_TIME_LIMIT) {

@@ -6,14 +6,14 @@ use super::connection::RedisConnection;
 use super::marker::lease_name;
 use crate::servers::blocking::unblocked;
 use crate::servers::error::{ErrorKind, Result};
-use crate::servers::url::Url;
+use crate::servers::url::DatabaseUrl;
 use crate::servers::versions::{Versions, major};
 
 pub(super) const URL_VARIABLE: &str = "PEER_REDIS_URL";
 
 #[derive(Clone)]
 pub(super) struct ExistingServer {
-    url: Url,
+    url: DatabaseUrl,
     /// Unlike the URL, it is usually the same for each name of the host.
     pub(super) address: SocketAddr,
     /// The databases that tests may lease, in the order in which they try them.
@@ -24,7 +24,7 @@ pub(super) struct ExistingServer {
 
 impl ExistingServer {
     /// Checks the version of the server, and counts its databases.
-    pub(super) async fn examine(url: Url, versions: Versions) -> Result<Self> {
+    pub(super) async fn examine(url: DatabaseUrl, versions: Versions) -> Result<Self> {
         let url_database = match url.database.trim_matches('/') {
             "" => 0,
             number => number.parse().map_err(|_| {
@@ -61,7 +61,7 @@ impl ExistingServer {
         .await
     }
 
-    pub(super) fn database_url(&self, number: u16) -> Url {
+    pub(super) fn database_url(&self, number: u16) -> DatabaseUrl {
         self.url.with_database(&number.to_string())
     }
 

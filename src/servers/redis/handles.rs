@@ -8,9 +8,9 @@ use super::connection::RedisConnection;
 use crate::Peer;
 use crate::servers::blocking::unblocked;
 use crate::servers::error::Error;
-use crate::servers::hold::Hold;
+use crate::servers::hold::HandleCount;
 use crate::servers::launch::stands_for_peer;
-use crate::servers::url::Url;
+use crate::servers::url::DatabaseUrl;
 
 /// A Redis database, from [`Redis::database`](super::Redis::database).
 ///
@@ -19,16 +19,16 @@ use crate::servers::url::Url;
 /// password, but the serialized form has it.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct RedisDatabase {
-    parts: Url,
+    parts: DatabaseUrl,
     url: String,
-    hold: Hold,
+    hold: HandleCount,
     /// The server of a plain test outlives that test if a static has its peer.
     #[serde(skip)]
     _peer: Option<Peer>,
 }
 
 impl RedisDatabase {
-    pub(super) fn new(parts: Url, hold: Hold, peer: Option<Peer>) -> Self {
+    pub(super) fn new(parts: DatabaseUrl, hold: HandleCount, peer: Option<Peer>) -> Self {
         Self {
             url: parts.complete(),
             parts,
@@ -95,10 +95,10 @@ pub struct RedisServer {
 stands_for_peer!(RedisServer);
 
 impl RedisServer {
-    pub(super) fn new(peer: Peer, parts: Url) -> Self {
+    pub(super) fn new(peer: Peer, parts: DatabaseUrl) -> Self {
         Self {
             peer,
-            database: RedisDatabase::new(parts, Hold::default(), None),
+            database: RedisDatabase::new(parts, HandleCount::default(), None),
         }
     }
 

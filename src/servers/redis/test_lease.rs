@@ -9,9 +9,9 @@ use super::existing::{ExistingServer, URL_VARIABLE};
 use super::handles::RedisDatabase;
 use super::lease::{DatabaseLease, SkippedFlush};
 use super::search::{SearchResult, lease_free_database};
-use crate::servers::blocking::{self, Pending, in_background, unblocked};
+use crate::servers::blocking::{self, ThreadResult, in_background, unblocked};
 use crate::servers::error::{Error, ErrorKind, Result, WithKind, print_note};
-use crate::servers::hold::Hold;
+use crate::servers::hold::HandleCount;
 
 /// How long a test waits for a database.
 const MAX_WAIT_FOR_DATABASE: Duration = Duration::from_secs(600);
@@ -47,7 +47,7 @@ pub(super) async fn lease_for_test(server: ExistingServer) -> Result<RedisDataba
     let owner = LeaseOwner::Test { name: test.clone() };
     lock(&LEASE_OWNERS).insert(url.to_string(), owner);
 
-    let hold = Hold::default();
+    let hold = HandleCount::default();
     let running = RunningLease {
         test,
         url: url.to_string(),
@@ -166,10 +166,10 @@ struct RunningLease {
     test: String,
     url: String,
     command_to_free: String,
-    hold: Hold,
+    hold: HandleCount,
     /// The thread ends the lease when this is dropped.
     keep_alive: mpsc::Sender<()>,
-    ended: Pending<Result<(), SkippedFlush>>,
+    ended: ThreadResult<Result<(), SkippedFlush>>,
 }
 
 impl RunningLease {

@@ -6,11 +6,11 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::script::{self, Properties};
+use super::script::{self, ScriptProperties};
 use super::{layout, order, sections};
 use crate::servers::error::{Error, ErrorKind, Result, WithKind, print_note};
-use crate::servers::postgres::psql::{self, LIMIT, Psql};
-use crate::servers::postgres::session::Session;
+use crate::servers::postgres::psql::{self, LIMIT, PsqlLogin};
+use crate::servers::postgres::session::PsqlSession;
 use crate::servers::postgres::version_table;
 
 /// The SQLSTATEs of a statement that refuses a transaction, of a `COMMIT` in a procedure, and of a
@@ -22,27 +22,30 @@ const DEFAULTS: &str = "
     SELECT * FROM pg_catalog.pg_db_role_setting WHERE setdatabase IN (
         0, (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database()))";
 
-pub(in crate::servers) struct Migrated {
+pub(in crate::servers) struct MigratedSchema {
     pub(in crate::servers) has_version_table: bool,
 }
 
-pub(in crate::servers) fn migrate(database: &Psql, paths: &[PathBuf]) -> Result<Migrated> {
-    let mut runner = Runner::new(database, Purpose::Migration);
+pub(in crate::servers) fn migrate(
+    database: &PsqlLogin,
+    paths: &[PathBuf],
+) -> Result<MigratedSchema> {
+    let mut runner = SqlFileRunner::new(database, FilePurpose::Migration);
     runner.apply(paths).with_kind(ErrorKind::Migration)?;
     // The query is only for a hint, and the migrations may have forbidden it.
     let table = runner.query(&version_table::query());
-    Ok(Migrated {
+    Ok(MigratedSchema {
         has_version_table: !table.is_ok_and(|name| name.is_empty()),
     })
 }
 
-pub(in crate::servers) fn load_fixtures(database: &Psql, paths: &[PathBuf]) -> Result {
-    let mut runner = Runner::new(database, Purpose::Fixture);
+pub(in crate::servers) fn load_fixtures(database: &PsqlLogin, paths: &[PathBuf]) -> Result {
+    let mut runner = SqlFileRunner::new(database, FilePurpose::Fixture);
     runner.apply(paths).with_kind(ErrorKind::Fixture)
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Purpose {
+enum FilePurpose {
     Migration,
     Fixture,
 }
@@ -50,18 +53,18 @@ enum Purpose {
 struct SqlFile {
     path: PathBuf,
     sql: Vec<u8>,
-    properties: Properties,
+    properties: ScriptProperties,
 }
 
-struct Runner<'a> {
-    database: &'a Psql,
-    purpose: Purpose,
+struct SqlFileRunner<'a> {
+    database: &'a PsqlLogin,
+    purpose: FilePurpose,
     /// A clean session, and the result of [`DEFAULTS`] at its start.
-    idle: Option<(Session, String)>,
+    idle: Option<(PsqlSession, String)>,
 }
 
-impl<'a> Runner<'a> {
-    fn new(database: &'a Psql, purpose: Purpose) -> Self {
+impl<'a> SqlFileRunner<'a> {
+    fn new(database: &'a PsqlLogin, purpose: FilePurpose) -> Self {
         Self {
             database,
             purpose,
@@ -107,7 +110,7 @@ impl<'a> Runner<'a> {
         if let Some(rest) = sql.strip_prefix("\u{feff}".as_bytes()) {
             sql = rest.to_vec();
         }
-        if self.purpose == Purpose::Migration {
+        if self.purpose == FilePurpose::Migration {
             let section = sections::up_section(&sql);
             if let Some(line) = section.doubtful_marker {
                 let doubt =
@@ -132,7 +135,7 @@ impl<'a> Runner<'a> {
 
     /// Says that a tool would do something else with `path`.
     fn hint(&self, path: &Path, doubt: &str) {
-        if self.purpose == Purpose::Migration {
+        if self.purpose == FilePurpose::Migration {
             let directory = std::env::current_dir().unwrap_or_default();
             let path = path.strip_prefix(directory).unwrap_or(path).display();
             print_note(format!(
@@ -194,11 +197,11 @@ impl<'a> Runner<'a> {
         session.run(query)
     }
 
-    fn take_session(&mut self) -> Result<(Session, String)> {
+    fn take_session(&mut self) -> Result<(PsqlSession, String)> {
         if let Some(idle) = self.idle.take() {
             return Ok(idle);
         }
-        let mut session = Session::open(self.command())?;
+        let mut session = PsqlSession::open(self.command())?;
         let defaults = session.run(DEFAULTS)?;
         Ok((session, defaults))
     }
@@ -216,8 +219,8 @@ impl<'a> Runner<'a> {
         }
 
         let noun = match self.purpose {
-            Purpose::Migration => "migration",
-            Purpose::Fixture => "fixture",
+            FilePurpose::Migration => "migration",
+            FilePurpose::Fixture => "fixture",
         };
         let mut headline = format!("the {noun} `{}` failed", file.path.display());
         if let Some(line) = quoted_line(&message, &String::from_utf8_lossy(&file.sql)) {

@@ -6,21 +6,21 @@ use std::ops::Range;
 const FIRST_WORDS: usize = 8;
 
 #[derive(Default)]
-pub(super) struct Outline<'a> {
-    pub(super) statements: Vec<Statement<'a>>,
+pub(super) struct ScriptOutline<'a> {
+    pub(super) statements: Vec<StatementOutline<'a>>,
     /// The quoted texts and the block comments.
     pub(super) enclosed: Vec<Range<usize>>,
     /// Whether the text has a backslash command, or ends inside a quote or a block comment.
     pub(super) is_more_than_sql: bool,
 }
 
-pub(super) struct Statement<'a> {
+pub(super) struct StatementOutline<'a> {
     pub(super) offset: usize,
     /// The first unquoted words. A qualified name is one word.
     pub(super) words: Vec<&'a str>,
 }
 
-enum Token {
+enum SqlToken {
     Word,
     Semicolon,
     Enclosed,
@@ -29,8 +29,8 @@ enum Token {
 }
 
 /// `sql` must be in lower case.
-pub(super) fn outline(sql: &str) -> Outline<'_> {
-    let mut outline = Outline::default();
+pub(super) fn outline(sql: &str) -> ScriptOutline<'_> {
+    let mut outline = ScriptOutline::default();
     let mut current = None;
     let mut offset = 0;
     while offset < sql.len() {
@@ -40,17 +40,17 @@ pub(super) fn outline(sql: &str) -> Outline<'_> {
         };
         let range = offset..offset + length;
         match token {
-            Token::Word => {
+            SqlToken::Word => {
                 let words = Vec::new();
-                let statement = current.get_or_insert(Statement { offset, words });
+                let statement = current.get_or_insert(StatementOutline { offset, words });
                 if statement.words.len() < FIRST_WORDS {
                     statement.words.push(&sql[range]);
                 }
             }
-            Token::Semicolon => outline.statements.extend(current.take()),
-            Token::Enclosed => outline.enclosed.push(range),
-            Token::Backslash => outline.is_more_than_sql = true,
-            Token::Other => {}
+            SqlToken::Semicolon => outline.statements.extend(current.take()),
+            SqlToken::Enclosed => outline.enclosed.push(range),
+            SqlToken::Backslash => outline.is_more_than_sql = true,
+            SqlToken::Other => {}
         }
         offset += length;
     }
@@ -59,23 +59,26 @@ pub(super) fn outline(sql: &str) -> Outline<'_> {
 }
 
 /// Returns the first token and its length, or `None` if that token has no end.
-fn token(sql: &[u8]) -> Option<(Token, usize)> {
+fn token(sql: &[u8]) -> Option<(SqlToken, usize)> {
     Some(match sql {
-        [b';', ..] => (Token::Semicolon, 1),
-        [b'\\', ..] => (Token::Backslash, 1),
-        [b'-', b'-', ..] => (Token::Other, prefix(sql, |it| !matches!(it, b'\n' | b'\r'))),
-        [b'/', b'*', ..] => (Token::Enclosed, block_comment(sql)?),
-        [b'e', b'\'', ..] => (Token::Enclosed, 1 + quoted(&sql[1..], true)?),
-        [b'\'' | b'"', ..] => (Token::Enclosed, quoted(sql, false)?),
+        [b';', ..] => (SqlToken::Semicolon, 1),
+        [b'\\', ..] => (SqlToken::Backslash, 1),
+        [b'-', b'-', ..] => (
+            SqlToken::Other,
+            prefix(sql, |it| !matches!(it, b'\n' | b'\r')),
+        ),
+        [b'/', b'*', ..] => (SqlToken::Enclosed, block_comment(sql)?),
+        [b'e', b'\'', ..] => (SqlToken::Enclosed, 1 + quoted(&sql[1..], true)?),
+        [b'\'' | b'"', ..] => (SqlToken::Enclosed, quoted(sql, false)?),
         [b'$', ..] => match dollar_tag(sql) {
-            Some(tag) => (Token::Enclosed, dollar_quoted(sql, tag)?),
-            None => (Token::Other, 1),
+            Some(tag) => (SqlToken::Enclosed, dollar_quoted(sql, tag)?),
+            None => (SqlToken::Other, 1),
         },
         [first, ..] if is_letter(*first) => {
             let continues = |byte| is_letter(byte) || matches!(byte, b'0'..=b'9' | b'$' | b'.');
-            (Token::Word, prefix(sql, continues))
+            (SqlToken::Word, prefix(sql, continues))
         }
-        _ => (Token::Other, 1),
+        _ => (SqlToken::Other, 1),
     })
 }
 

@@ -1,13 +1,13 @@
 //! Reads from the text of an SQL file how it must run.
 
-use super::lexer::{self, Statement};
+use super::lexer::{self, StatementOutline};
 use super::sections::comment;
 
 /// The markers of the tools that send the statements of a file one by one: goose and sql-migrate.
 const SEPARATE_STATEMENTS: [&str; 2] = ["+goose no transaction", "+migrate up notransaction"];
 
 #[derive(Debug)]
-pub(super) struct Properties {
+pub(super) struct ScriptProperties {
     pub(super) in_transaction: bool,
     /// Whether the file runs here without a transaction, although its tool would send it inside
     /// one, which the server refuses.
@@ -20,9 +20,9 @@ pub(super) struct Properties {
 
 /// `sql` must be in lower case. `is_marked_elsewhere` says that another file turns its transaction
 /// off.
-pub(super) fn properties(sql: &str, is_marked_elsewhere: bool) -> Properties {
+pub(super) fn properties(sql: &str, is_marked_elsewhere: bool) -> ScriptProperties {
     let outline = lexer::outline(sql);
-    let any = |test: fn(&Statement<'_>) -> bool| outline.statements.iter().any(test);
+    let any = |test: fn(&StatementOutline<'_>) -> bool| outline.statements.iter().any(test);
     let comments: Vec<&str> = sql.lines().filter_map(comment).collect();
     let has_marker = |marker: &str| comments.iter().any(|text| text.starts_with(marker));
 
@@ -40,7 +40,7 @@ pub(super) fn properties(sql: &str, is_marked_elsewhere: bool) -> Properties {
         && !any(|it| it.words[0] == "commit")
         && has_commit(sql);
 
-    Properties {
+    ScriptProperties {
         in_transaction,
         fails_in_its_tool: !in_transaction
             && tool_has_transaction
@@ -53,7 +53,7 @@ pub(super) fn properties(sql: &str, is_marked_elsewhere: bool) -> Properties {
     }
 }
 
-fn refuses_transaction(statement: &Statement<'_>) -> bool {
+fn refuses_transaction(statement: &StatementOutline<'_>) -> bool {
     match statement.words[..] {
         ["vacuum", ..] | ["alter", "system", ..] => true,
         ["create" | "drop", "database" | "tablespace", ..] => true,
@@ -62,7 +62,7 @@ fn refuses_transaction(statement: &Statement<'_>) -> bool {
     }
 }
 
-fn needs_own_process(statement: &Statement<'_>) -> bool {
+fn needs_own_process(statement: &StatementOutline<'_>) -> bool {
     matches!(
         statement.words[..],
         ["copy" | "load", ..] | ["alter" | "drop", "extension", ..]
@@ -80,7 +80,7 @@ fn may_define_a_parameter(sql: &str) -> bool {
 }
 
 /// Whether the session has another search path than the default one at the end of the file.
-fn leaves_search_path(sql: &str, statements: &[Statement<'_>]) -> bool {
+fn leaves_search_path(sql: &str, statements: &[StatementOutline<'_>]) -> bool {
     for statement in statements.iter().rev() {
         let text = || {
             sql[statement.offset..]
@@ -106,27 +106,27 @@ fn leaves_search_path(sql: &str, statements: &[Statement<'_>]) -> bool {
 }
 
 /// A word of the file, which may also be inside a quote, such as the body of a `DO`.
-struct Word {
+struct ScriptWord {
     text: String,
     line: usize,
 }
 
 /// Splits at white space and semicolons, and drops line comments. The end of a block comment counts
 /// as a semicolon, and so does the start of the file.
-fn words(sql: &str) -> Vec<Word> {
+fn words(sql: &str) -> Vec<ScriptWord> {
     let spaced = format!(";{sql}").replace("*/", ";").replace(';', " ; ");
     let mut words = Vec::new();
     for (line, text) in (1..).zip(spaced.lines()) {
         let code = text.split("--").next().unwrap_or_default();
         for text in code.split_whitespace().map(str::to_owned) {
-            words.push(Word { text, line });
+            words.push(ScriptWord { text, line });
         }
     }
     words
 }
 
 fn has_commit(sql: &str) -> bool {
-    let is_commit = |pair: &[Word]| pair[0].text == ";" && pair[1].text == "commit";
+    let is_commit = |pair: &[ScriptWord]| pair[0].text == ";" && pair[1].text == "commit";
     sql.contains("commit") && words(sql).windows(2).any(is_commit)
 }
 
@@ -138,7 +138,7 @@ pub(super) fn refusal(sql: &str, is_existing: bool) -> Option<String> {
     }
     let words = words(sql);
     for index in 1..words.len() {
-        let Word { text, line } = &words[index];
+        let ScriptWord { text, line } = &words[index];
         if matches!(text.as_str(), r"\c" | r"\connect") {
             return Some(format!(
                 r"line {line} leaves the test's database with `\connect`"
@@ -160,7 +160,7 @@ pub(super) fn refusal(sql: &str, is_existing: bool) -> Option<String> {
     None
 }
 
-fn changes_named_database(statement: &[Word]) -> bool {
+fn changes_named_database(statement: &[ScriptWord]) -> bool {
     let mut words = statement.iter().map(|word| word.text.as_str());
     let is_computed = |name: &str| {
         name.trim_start_matches('"')

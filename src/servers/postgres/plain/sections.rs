@@ -3,7 +3,7 @@
 //! The words of a marker also occur in ordinary comments. So a down marker is certain only after
 //! its up marker and some SQL. Any other is judged by the lines around it.
 
-use super::lexer::{self, Outline};
+use super::lexer::{self, ScriptOutline};
 
 /// The up and down markers of dbmate, goose and sql-migrate. Options may follow them.
 const WITH_OPTIONS: [(&str, &str); 3] = [
@@ -41,13 +41,13 @@ pub(super) fn up_section(file: &[u8]) -> UpSection {
         return section;
     }
 
-    let source = Source::new(&text);
+    let source = MigrationSource::new(&text);
     let mut down_marker = None;
     section.sql.clear();
     for (index, line) in file.split_inclusive(|byte| *byte == b'\n').enumerate() {
         match source.marker(index) {
-            Some(Marker::Up) => down_marker = None,
-            Some(Marker::Down { is_certain }) if down_marker.is_none() => {
+            Some(SectionMarker::Up) => down_marker = None,
+            Some(SectionMarker::Down { is_certain }) if down_marker.is_none() => {
                 down_marker = Some((index + 1, is_certain));
             }
             _ => {}
@@ -65,31 +65,31 @@ pub(super) fn up_section(file: &[u8]) -> UpSection {
     section
 }
 
-enum Marker {
+enum SectionMarker {
     Up,
     Down { is_certain: bool },
 }
 
-struct Line<'a> {
+struct SourceLine<'a> {
     offset: usize,
     comment: Option<&'a str>,
     /// Whether it is neither empty nor a comment.
     is_code: bool,
 }
 
-struct Source<'a> {
-    lines: Vec<Line<'a>>,
-    outline: Outline<'a>,
+struct MigrationSource<'a> {
+    lines: Vec<SourceLine<'a>>,
+    outline: ScriptOutline<'a>,
 }
 
-impl<'a> Source<'a> {
+impl<'a> MigrationSource<'a> {
     fn new(text: &'a str) -> Self {
         let mut lines = Vec::new();
         let mut offset = 0;
         for line in text.split_inclusive('\n') {
             let comment = comment(line);
             let is_code = comment.is_none() && !line.trim().is_empty();
-            lines.push(Line {
+            lines.push(SourceLine {
                 offset,
                 comment,
                 is_code,
@@ -100,19 +100,19 @@ impl<'a> Source<'a> {
         Self { lines, outline }
     }
 
-    fn marker(&self, index: usize) -> Option<Marker> {
+    fn marker(&self, index: usize) -> Option<SectionMarker> {
         let text = self.lines[index].comment?;
         if text == DIVIDER {
-            return Some(Marker::Down { is_certain: true });
+            return Some(SectionMarker::Down { is_certain: true });
         }
         let (up, down) = WITH_OPTIONS
             .into_iter()
             .chain([IN_WORDS])
             .find(|(up, down)| text.starts_with(up) || text.starts_with(down))?;
-        let is_up = |line: &Line<'_>| line.comment.is_some_and(|text| text.starts_with(up));
+        let is_up = |line: &SourceLine<'_>| line.comment.is_some_and(|text| text.starts_with(up));
         let first_up = self.lines.iter().position(is_up);
         if text.starts_with(up) {
-            return (first_up == Some(index) || is_exactly(text, up)).then_some(Marker::Up);
+            return (first_up == Some(index) || is_exactly(text, up)).then_some(SectionMarker::Up);
         }
 
         let up_section = first_up.and_then(|first_up| self.lines.get(first_up..index));
@@ -136,7 +136,7 @@ impl<'a> Source<'a> {
             is_exact && self.comments_from(index).count() == 1 && self.precedes_an_undo(index)
         };
         let is_certain = follows_up_section && is_exact;
-        is_marker.then_some(Marker::Down { is_certain })
+        is_marker.then_some(SectionMarker::Down { is_certain })
     }
 
     fn is_enclosed(&self, index: usize) -> bool {

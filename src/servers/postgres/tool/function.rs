@@ -7,13 +7,13 @@ use std::process::Command;
 use std::sync::Arc;
 
 use super::identity;
-use super::ok_value::{self, Verdict};
+use super::ok_value::{self, ToolVerdict};
 use crate::servers::error::{ErrorKind, Result};
 use crate::servers::launch::is_in_test_network;
 use crate::servers::postgres::installation::postgres_variables;
-use crate::servers::postgres::psql::Psql;
+use crate::servers::postgres::psql::PsqlLogin;
 use crate::servers::postgres::{name, slow_step};
-use crate::servers::url::Url;
+use crate::servers::url::DatabaseUrl;
 use crate::{EnvValue, StartOptions};
 
 /// A function or a command for [`Postgres::migrate_with`](crate::servers::Postgres::migrate_with):
@@ -39,29 +39,29 @@ use crate::{EnvValue, StartOptions};
 )]
 pub trait MigrationTool<Form> {
     #[doc(hidden)]
-    fn into_tool(self) -> Tool;
+    fn into_tool(self) -> ErasedTool;
 }
 
 /// Takes the URL of a database, and whether it is on an existing server.
-type Run = dyn Fn(&Url, bool) -> Verdict + Send + Sync;
+type RunTool = dyn Fn(&DatabaseUrl, bool) -> ToolVerdict + Send + Sync;
 
 #[derive(Clone)]
-pub struct Tool {
+pub struct ErasedTool {
     pub(in crate::servers) name: String,
     /// Equal in all processes that have the same tool. `None` for a closure that captures values,
     /// because those cannot be compared.
     pub(in crate::servers) identity: Option<u64>,
-    run: Arc<Run>,
+    run: Arc<RunTool>,
 }
 
-impl Tool {
+impl ErasedTool {
     /// Blocks until the tool has ended. The calling thread must have no runtime.
-    pub(in crate::servers) fn run(&self, database: &Psql) -> Result {
+    pub(in crate::servers) fn run(&self, database: &PsqlLogin) -> Result {
         let subject = format!("the migration tool `{}`", self.name);
         let run = AssertUnwindSafe(|| (self.run)(&database.url, database.is_existing));
         let why = match slow_step::watch(&subject, database, || catch_unwind(run)) {
-            Ok(Verdict::Succeeded) => return Ok(()),
-            Ok(Verdict::Unknown { type_name }) => {
+            Ok(ToolVerdict::Succeeded) => return Ok(()),
+            Ok(ToolVerdict::Unknown { type_name }) => {
                 crate::warn(format!(
                     "{subject} may have failed: `peer` cannot examine the `{type_name}` that it \
                      has returned inside `Ok`; check that value in the function, and return \
@@ -69,7 +69,7 @@ impl Tool {
                 ));
                 return Ok(());
             }
-            Ok(Verdict::Failed(why)) => why,
+            Ok(ToolVerdict::Failed(why)) => why,
             Err(panic) => format!("it panicked: {}", panic_message(&*panic)),
         };
         let text = format!("{subject} failed: {why}");
@@ -83,8 +83,8 @@ impl Tool {
         Err(error)
     }
 
-    fn of_function<Form: 'static, F: Function<Form>>(function: F) -> Self {
-        let run = move |url: &Url, _| function.call(url.complete(), ok_value::judge);
+    fn of_function<Form: 'static, F: MigrationFunction<Form>>(function: F) -> Self {
+        let run = move |url: &DatabaseUrl, _| function.call(url.complete(), ok_value::judge);
         Self {
             name: type_name::<F>().to_owned(),
             identity: identity::of_function::<F>(),
@@ -93,7 +93,7 @@ impl Tool {
     }
 }
 
-impl Debug for Tool {
+impl Debug for ErasedTool {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(&self.name)
     }
@@ -107,13 +107,13 @@ fn panic_message(panic: &dyn Any) -> &str {
 }
 
 /// What a migration function returns.
-pub trait Outcome {
+pub trait MigrationReturn {
     type Value;
 
     fn into_result(self) -> Result<Self::Value, String>;
 }
 
-impl Outcome for () {
+impl MigrationReturn for () {
     type Value = ();
 
     fn into_result(self) -> Result<(), String> {
@@ -121,7 +121,7 @@ impl Outcome for () {
     }
 }
 
-impl<T, E: Debug + 'static> Outcome for Result<T, E> {
+impl<T, E: Debug + 'static> MigrationReturn for Result<T, E> {
     type Value = T;
 
     fn into_result(self) -> Result<T, String> {
@@ -130,14 +130,19 @@ impl<T, E: Debug + 'static> Outcome for Result<T, E> {
 }
 
 /// Examines the value that a function has returned inside `Ok`.
-type Judge<T> = fn(T) -> Verdict;
+type JudgeValue<T> = fn(T) -> ToolVerdict;
 
-fn verdict_of<R: Outcome>(outcome: R, judge: Judge<R::Value>) -> Verdict {
-    outcome.into_result().map_or_else(Verdict::Failed, judge)
+fn verdict_of<R: MigrationReturn>(outcome: R, judge: JudgeValue<R::Value>) -> ToolVerdict {
+    outcome
+        .into_result()
+        .map_or_else(ToolVerdict::Failed, judge)
 }
 
 /// Runs `future` on a new runtime, whose end closes the connections of its tasks.
-fn on_own_runtime<R: Outcome>(future: impl Future<Output = R>, judge: Judge<R::Value>) -> Verdict {
+fn on_own_runtime<R: MigrationReturn>(
+    future: impl Future<Output = R>,
+    judge: JudgeValue<R::Value>,
+) -> ToolVerdict {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
@@ -146,112 +151,112 @@ fn on_own_runtime<R: Outcome>(future: impl Future<Output = R>, judge: Judge<R::V
     match runtime {
         // The drop of the value may need the runtime, too.
         Ok(runtime) => runtime.block_on(async { verdict_of(future.await, judge) }),
-        Err(error) => Verdict::Failed(format!("cannot start a runtime: {error}")),
+        Err(error) => ToolVerdict::Failed(format!("cannot start a runtime: {error}")),
     }
 }
 
 /// The forms of a function. Each needs its own type, or the implementations would overlap.
 #[derive(Debug)]
-pub enum Blocking {}
+pub enum BlockingForm {}
 
 #[derive(Debug)]
-pub enum Async {}
+pub enum AsyncForm {}
 
 /// A migration function of one form.
 ///
 /// Only a `'static` value can be examined, and [`MigrationTool`] does not require that of the
 /// value. The compiler infers it for an associated type of a `'static` function.
-trait Function<Form>: Send + Sync + 'static {
+trait MigrationFunction<Form>: Send + Sync + 'static {
     type Value;
 
-    fn call(&self, url: String, judge: Judge<Self::Value>) -> Verdict;
+    fn call(&self, url: String, judge: JudgeValue<Self::Value>) -> ToolVerdict;
 }
 
-impl<F, R: Outcome> Function<(Blocking, &'static str)> for F
+impl<F, R: MigrationReturn> MigrationFunction<(BlockingForm, &'static str)> for F
 where
     F: Fn(&str) -> R + Send + Sync + 'static,
 {
     type Value = R::Value;
 
-    fn call(&self, url: String, judge: Judge<R::Value>) -> Verdict {
+    fn call(&self, url: String, judge: JudgeValue<R::Value>) -> ToolVerdict {
         verdict_of(self(&url), judge)
     }
 }
 
-impl<F, R: Outcome> Function<(Blocking, String)> for F
+impl<F, R: MigrationReturn> MigrationFunction<(BlockingForm, String)> for F
 where
     F: Fn(String) -> R + Send + Sync + 'static,
 {
     type Value = R::Value;
 
-    fn call(&self, url: String, judge: Judge<R::Value>) -> Verdict {
+    fn call(&self, url: String, judge: JudgeValue<R::Value>) -> ToolVerdict {
         verdict_of(self(url), judge)
     }
 }
 
-impl<F, R: Outcome> Function<(Async, &'static str)> for F
+impl<F, R: MigrationReturn> MigrationFunction<(AsyncForm, &'static str)> for F
 where
     F: AsyncFn(&str) -> R + Send + Sync + 'static,
 {
     type Value = R::Value;
 
-    fn call(&self, url: String, judge: Judge<R::Value>) -> Verdict {
+    fn call(&self, url: String, judge: JudgeValue<R::Value>) -> ToolVerdict {
         on_own_runtime(async { self(&url).await }, judge)
     }
 }
 
-impl<F, R: Outcome> Function<(Async, String)> for F
+impl<F, R: MigrationReturn> MigrationFunction<(AsyncForm, String)> for F
 where
     F: AsyncFn(String) -> R + Send + Sync + 'static,
 {
     type Value = R::Value;
 
-    fn call(&self, url: String, judge: Judge<R::Value>) -> Verdict {
+    fn call(&self, url: String, judge: JudgeValue<R::Value>) -> ToolVerdict {
         on_own_runtime(async { self(url).await }, judge)
     }
 }
 
-impl<F, R: Outcome> MigrationTool<(Blocking, &str, R)> for F
+impl<F, R: MigrationReturn> MigrationTool<(BlockingForm, &str, R)> for F
 where
     F: Fn(&str) -> R + Send + Sync + 'static,
 {
-    fn into_tool(self) -> Tool {
-        Tool::of_function::<(Blocking, &str), F>(self)
+    fn into_tool(self) -> ErasedTool {
+        ErasedTool::of_function::<(BlockingForm, &str), F>(self)
     }
 }
 
-impl<F, R: Outcome> MigrationTool<(Blocking, String, R)> for F
+impl<F, R: MigrationReturn> MigrationTool<(BlockingForm, String, R)> for F
 where
     F: Fn(String) -> R + Send + Sync + 'static,
 {
-    fn into_tool(self) -> Tool {
-        Tool::of_function::<(Blocking, String), F>(self)
+    fn into_tool(self) -> ErasedTool {
+        ErasedTool::of_function::<(BlockingForm, String), F>(self)
     }
 }
 
-impl<F, R: Outcome> MigrationTool<(Async, &str, R)> for F
+impl<F, R: MigrationReturn> MigrationTool<(AsyncForm, &str, R)> for F
 where
     F: AsyncFn(&str) -> R + Send + Sync + 'static,
 {
-    fn into_tool(self) -> Tool {
-        Tool::of_function::<(Async, &str), F>(self)
+    fn into_tool(self) -> ErasedTool {
+        ErasedTool::of_function::<(AsyncForm, &str), F>(self)
     }
 }
 
-impl<F, R: Outcome> MigrationTool<(Async, String, R)> for F
+impl<F, R: MigrationReturn> MigrationTool<(AsyncForm, String, R)> for F
 where
     F: AsyncFn(String) -> R + Send + Sync + 'static,
 {
-    fn into_tool(self) -> Tool {
-        Tool::of_function::<(Async, String), F>(self)
+    fn into_tool(self) -> ErasedTool {
+        ErasedTool::of_function::<(AsyncForm, String), F>(self)
     }
 }
 
 impl MigrationTool<Command> for &Command {
-    fn into_tool(self) -> Tool {
+    fn into_tool(self) -> ErasedTool {
         let options = StartOptions::from(self);
         let own_variables: Vec<_> = self.get_envs().map(|(name, _)| name.to_owned()).collect();
-        let run = move |url: &Url, is_existing: bool| {
+        let run = move |url: &DatabaseUrl, is_existing: bool| {
             let mut options = options.clone();
             let mut url = url.clone();
             if is_existing {
@@ -267,14 +272,14 @@ impl MigrationTool<Command> for &Command {
             }
             let output = crate::block_on(crate::run(connected(options, &url)));
             match output {
-                Ok(_) => Verdict::Succeeded,
-                Err(error) => Verdict::Failed(error.to_string()),
+                Ok(_) => ToolVerdict::Succeeded,
+                Err(error) => ToolVerdict::Failed(error.to_string()),
             }
         };
 
         // This form of `Debug` has the arguments, the variables and the directory.
         let description = format!("{self:#?}");
-        Tool {
+        ErasedTool {
             name: self.get_program().to_string_lossy().into_owned(),
             identity: Some(name::hash((description, std::env::current_dir().ok()))),
             run: Arc::new(run),
@@ -283,19 +288,19 @@ impl MigrationTool<Command> for &Command {
 }
 
 impl MigrationTool<Command> for &mut Command {
-    fn into_tool(self) -> Tool {
+    fn into_tool(self) -> ErasedTool {
         <&Command>::into_tool(self)
     }
 }
 
 impl MigrationTool<Command> for Command {
-    fn into_tool(self) -> Tool {
+    fn into_tool(self) -> ErasedTool {
         <&Command>::into_tool(&self)
     }
 }
 
 /// Lets a command find and reach the database at `url`.
-fn connected(mut options: StartOptions, url: &Url) -> StartOptions {
+fn connected(mut options: StartOptions, url: &DatabaseUrl) -> StartOptions {
     if !url.host.parse().is_ok_and(is_in_test_network) {
         options = options.network(None);
     }

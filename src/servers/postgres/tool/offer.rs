@@ -13,34 +13,34 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
 
-use super::function::Tool;
+use super::function::ErasedTool;
 use crate::Scope;
 use crate::servers::blocking;
 use crate::servers::error::{Error, Result};
 use crate::servers::postgres::exchange;
-use crate::servers::postgres::psql::Client;
-use crate::servers::url::Url;
+use crate::servers::postgres::psql::PsqlProgram;
+use crate::servers::url::DatabaseUrl;
 
 /// The result of work that may need the tool of a test.
 #[derive(Serialize, Deserialize)]
-pub(in crate::servers) enum Attempt<T> {
+pub(in crate::servers) enum ToolAttempt<T> {
     Done(T),
     /// The test that ran the tool has ended too early.
     Abandoned,
 }
 
 /// The offer of a test to run a tool once. Dropping it withdraws the offer.
-pub(in crate::servers) struct Offer {
+pub(in crate::servers) struct ToolOffer {
     socket: PathBuf,
     is_withdrawn: Arc<AtomicBool>,
 }
 
-impl Offer {
+impl ToolOffer {
     /// Returns `None` if another test has made this offer.
     pub(in crate::servers) fn make(
         socket: &Path,
-        tool: Tool,
-        client: Client,
+        tool: ErasedTool,
+        client: PsqlProgram,
     ) -> Result<Option<Self>> {
         let failed = |error| Error::file("listen on", socket, error);
         let listener = match UnixListener::bind(socket) {
@@ -65,7 +65,7 @@ impl Offer {
     }
 }
 
-impl Drop for Offer {
+impl Drop for ToolOffer {
     fn drop(&mut self) {
         self.is_withdrawn.store(true, Ordering::SeqCst);
         // Ends the thread if it still waits for the shared function, and fails otherwise.
@@ -75,14 +75,14 @@ impl Drop for Offer {
 
 fn serve(
     listener: UnixListener,
-    tool: &Tool,
-    client: Client,
+    tool: &ErasedTool,
+    client: PsqlProgram,
     is_withdrawn: &AtomicBool,
 ) -> io::Result<()> {
     let (stream, _) = listener.accept()?;
     drop(listener);
     let url = exchange::receive(&stream)?;
-    let url = Url::parse(&url, &["postgres", "postgresql"]).map_err(io::Error::other)?;
+    let url = DatabaseUrl::parse(&url, &["postgres", "postgresql"]).map_err(io::Error::other)?;
 
     match tool.run(&client.connected_to(url)) {
         Ok(()) => exchange::reply(&stream, Ok(String::new())),
@@ -93,11 +93,11 @@ fn serve(
 }
 
 /// Asks the test that listens on `socket` to run its tool, and blocks until the tool has ended.
-pub(in crate::servers) fn ask_for_run(socket: &Path, url: &Url) -> Result<Attempt<()>> {
+pub(in crate::servers) fn ask_for_run(socket: &Path, url: &DatabaseUrl) -> Result<ToolAttempt<()>> {
     // The time limit of the shared function covers this wait.
     let ask = |stream| exchange::ask(&stream, &url.complete(), None);
     match UnixStream::connect(socket).and_then(ask) {
-        Ok(reply) => reply.map(|_| Attempt::Done(())),
-        Err(_) => Ok(Attempt::Abandoned),
+        Ok(reply) => reply.map(|_| ToolAttempt::Done(())),
+        Err(_) => Ok(ToolAttempt::Abandoned),
     }
 }

@@ -27,7 +27,7 @@ const FALLIBLE_TYPES: [&str; 6] = [
 ];
 
 /// Each function returns `None` unless the value has its type.
-const KNOWN_TYPES: [fn(&dyn Any) -> Option<Verdict>; 8] = [
+const KNOWN_TYPES: [fn(&dyn Any) -> Option<ToolVerdict>; 8] = [
     judge_as::<ExitStatus>,
     judge_as::<ExitCode>,
     judge_as::<Output>,
@@ -40,7 +40,7 @@ const KNOWN_TYPES: [fn(&dyn Any) -> Option<Verdict>; 8] = [
 
 /// What a migration tool has told about its work.
 #[derive(Debug, PartialEq)]
-pub(super) enum Verdict {
+pub(super) enum ToolVerdict {
     Succeeded,
     Failed(String),
     /// A value of this type may hold a failure, but cannot be examined.
@@ -49,7 +49,7 @@ pub(super) enum Verdict {
     },
 }
 
-pub(super) fn judge<T: 'static>(value: T) -> Verdict {
+pub(super) fn judge<T: 'static>(value: T) -> ToolVerdict {
     for judge_known_type in KNOWN_TYPES {
         if let Some(verdict) = judge_known_type(&value) {
             return verdict;
@@ -60,7 +60,7 @@ pub(super) fn judge<T: 'static>(value: T) -> Verdict {
     let mut unexamined = type_name;
     if let Some(parameters) = type_name.strip_prefix(RESULT_TYPE) {
         if is_err(&value) {
-            return Verdict::Failed(format!(
+            return ToolVerdict::Failed(format!(
                 "it returned `Ok(Err(..))`, with a `{type_name}` inside `Ok`; to see the error, \
                  apply `?` to that inner result"
             ));
@@ -69,9 +69,9 @@ pub(super) fn judge<T: 'static>(value: T) -> Verdict {
     }
 
     if FALLIBLE_TYPES.iter().any(|it| unexamined.contains(it)) {
-        return Verdict::Unknown { type_name };
+        return ToolVerdict::Unknown { type_name };
     }
-    Verdict::Succeeded
+    ToolVerdict::Succeeded
 }
 
 /// Whether a `Result` with unknown parameters is an `Err`. The discriminants of two types can be
@@ -89,15 +89,15 @@ pub(super) fn describe_error<E: Debug + 'static>(error: &E) -> String {
     }
 }
 
-fn judge_as<T: KnownType + 'static>(value: &dyn Any) -> Option<Verdict> {
+fn judge_as<T: KnownType + 'static>(value: &dyn Any) -> Option<ToolVerdict> {
     let verdict = match value.downcast_ref::<T>()?.failure() {
-        Some(why) => Verdict::Failed(why),
-        None => Verdict::Succeeded,
+        Some(why) => ToolVerdict::Failed(why),
+        None => ToolVerdict::Succeeded,
     };
     Some(verdict)
 }
 
-fn judge_as_result<E: Debug + 'static>(value: &dyn Any) -> Option<Verdict> {
+fn judge_as_result<E: Debug + 'static>(value: &dyn Any) -> Option<ToolVerdict> {
     judge_as::<Result<(), E>>(value)
         .or_else(|| judge_as::<Result<ExitStatus, E>>(value))
         .or_else(|| judge_as::<Result<Output, E>>(value))
@@ -163,7 +163,7 @@ mod tests {
     #[track_caller]
     fn assert_fails(value: impl Any, expected: &str) {
         let verdict = judge(value);
-        let has_failed = matches!(&verdict, Verdict::Failed(why) if why.contains(expected));
+        let has_failed = matches!(&verdict, ToolVerdict::Failed(why) if why.contains(expected));
         assert!(has_failed, "{verdict:?}");
     }
 
@@ -174,9 +174,9 @@ mod tests {
         assert_fails(shell("echo why >&2; exit 1").output().unwrap(), "why");
         assert_fails(ExitCode::FAILURE, "ExitCode");
 
-        assert_eq!(judge(shell("").status().unwrap()), Verdict::Succeeded);
-        assert_eq!(judge(shell("").output()), Verdict::Succeeded);
-        assert_eq!(judge(ExitCode::SUCCESS), Verdict::Succeeded);
+        assert_eq!(judge(shell("").status().unwrap()), ToolVerdict::Succeeded);
+        assert_eq!(judge(shell("").output()), ToolVerdict::Succeeded);
+        assert_eq!(judge(ExitCode::SUCCESS), ToolVerdict::Succeeded);
     }
 
     #[test]
@@ -188,16 +188,16 @@ mod tests {
         assert_fails(Err::<Vec<u8>, _>(()), "Ok(Err(..))");
         assert_fails(Err::<(), _>(Box::new(1)), "Ok(Err(..))");
 
-        assert_eq!(judge("1".parse::<u8>()), Verdict::Succeeded);
-        assert_eq!(judge(Ok::<_, ()>(vec![1])), Verdict::Succeeded);
-        assert_eq!(judge(Ok::<_, Box<u8>>(())), Verdict::Succeeded);
+        assert_eq!(judge("1".parse::<u8>()), ToolVerdict::Succeeded);
+        assert_eq!(judge(Ok::<_, ()>(vec![1])), ToolVerdict::Succeeded);
+        assert_eq!(judge(Ok::<_, Box<u8>>(())), ToolVerdict::Succeeded);
     }
 
     #[test]
     fn other_values_are_a_success() {
-        assert_eq!(judge(Connection), Verdict::Succeeded);
-        assert_eq!(judge(None::<u8>), Verdict::Succeeded);
-        assert_eq!(judge(vec!["1_users"]), Verdict::Succeeded);
+        assert_eq!(judge(Connection), ToolVerdict::Succeeded);
+        assert_eq!(judge(None::<u8>), ToolVerdict::Succeeded);
+        assert_eq!(judge(vec!["1_users"]), ToolVerdict::Succeeded);
     }
 
     #[test]
@@ -206,7 +206,10 @@ mod tests {
         let statuses = vec![shell("exit 1").status().unwrap()];
         let thread = std::thread::spawn(|| ());
         for verdict in [judge(twice_nested), judge(statuses), judge(thread)] {
-            assert!(matches!(verdict, Verdict::Unknown { .. }), "{verdict:?}");
+            assert!(
+                matches!(verdict, ToolVerdict::Unknown { .. }),
+                "{verdict:?}"
+            );
         }
     }
 }
