@@ -24,18 +24,18 @@ use super::error::{Error, ErrorKind, Result};
 
 /// Runs the script in its arguments with only the standard streams. Other shells than bash, which
 /// is the `sh` of macOS, may not accept descriptors above 9.
-const CLOSE_INHERITED: &str = r#"closes=
+const CLOSE_INHERITED_SCRIPT: &str = r#"closes=
 for fd in /dev/fd/[3-9] ${BASH_VERSION:+/dev/fd/[1-9][0-9]*}; do
     case ${fd##*/} in *[!0-9]*) ;; *) closes="$closes ${fd##*/}>&-" ;; esac
 done
 eval 'exec /bin/sh -c "$@"' "$closes""#;
 
 /// Runs a program beside a subshell, which kills their process group when standard error ends.
-const RUN_TETHERED: &str = r#"{ read _; kill -9 0; } <&2 &
+const RUN_TETHERED_SCRIPT: &str = r#"{ read _; kill -9 0; } <&2 &
 "$0" "$@"; code=$?; exec 2>&-; kill -9 $!; wait; exit $code"#;
 
 /// The arguments of the shell that precede the program.
-const WRAPPER: [&str; 4] = ["-c", CLOSE_INHERITED, "sh", RUN_TETHERED];
+const SHELL_ARGUMENTS: [&str; 4] = ["-c", CLOSE_INHERITED_SCRIPT, "sh", RUN_TETHERED_SCRIPT];
 
 pub(super) fn spawn(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     std::thread::Builder::new()
@@ -69,7 +69,7 @@ impl Drop for ShutdownOnDrop {
 /// error is a socket, and a subshell kills its process group when the other side closes.
 pub(super) fn tethered(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new("/bin/sh");
-    command.args(WRAPPER).arg(program).process_group(0);
+    command.args(SHELL_ARGUMENTS).arg(program).process_group(0);
     command
 }
 
@@ -85,7 +85,12 @@ pub(super) async fn output_up_to(
     limit: Duration,
     most_bytes: usize,
 ) -> Result<Output> {
-    let program = PathBuf::from(command.get_args().nth(WRAPPER.len()).unwrap_or_default());
+    let program = PathBuf::from(
+        command
+            .get_args()
+            .nth(SHELL_ARGUMENTS.len())
+            .unwrap_or_default(),
+    );
     let failed = move |error| Error::file("run", &program, error);
     let (ours, theirs) = UnixStream::pair().map_err(&failed)?;
     let _tether = ShutdownOnDrop(ours.try_clone().map_err(&failed)?);
@@ -209,7 +214,7 @@ mod tests {
         for (shell, fd) in [("sh", 7), ("bash", 7), ("bash", 10), ("bash", 123)] {
             let status = Command::new(shell)
                 .args(["-c", &format!(r#"exec "$0" "$@" {fd}</dev/null"#), shell])
-                .args(["-c", CLOSE_INHERITED, "sh"])
+                .args(["-c", CLOSE_INHERITED_SCRIPT, "sh"])
                 .arg(format!("[ -e /dev/fd/1 ] && [ ! -e /dev/fd/{fd} ]"))
                 .status();
             assert!(status.unwrap().success(), "{shell}, {fd}");

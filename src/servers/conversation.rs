@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::blocking::{self, ShutdownOnDrop, ThreadResult};
 
 /// How long a command may take to exit at the end of its input. It is then killed.
-const EXIT_LIMIT: Duration = Duration::from_secs(1);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A running [tethered](blocking::tethered) command. Dropping it ends the command.
 pub(super) struct InteractiveCommand {
@@ -89,7 +89,7 @@ impl Drop for InteractiveCommand {
     fn drop(&mut self) {
         self.input = None;
         // If the command does not exit, the tether kills it.
-        let _ = self.status.recv_timeout(EXIT_LIMIT);
+        let _ = self.status.recv_timeout(EXIT_TIMEOUT);
     }
 }
 

@@ -15,13 +15,13 @@ use super::error::{ErrorKind, Result};
 use super::versions::{Versions, major};
 
 /// The directories that are searched for every product, after its own.
-const COMMON: &[&str] = &[
+const COMMON_DIRECTORIES: &[&str] = &[
     "/usr/local/bin",
     "/usr/bin",
     "/opt/homebrew/bin",
     "/home/linuxbrew/.linuxbrew/bin",
 ];
-const CONDA: &[&str] = &[
+const CONDA_PREFIXES: &[&str] = &[
     "$CONDA_PREFIX",
     "$MAMBA_ROOT_PREFIX",
     "$HOME/.conda",
@@ -100,10 +100,10 @@ impl ServerProduct {
         }
         let path = variable("PATH").unwrap_or_default();
         let mut all: Vec<PathBuf> = std::env::split_paths(&path).collect();
-        for pattern in self.places.iter().chain(COMMON) {
+        for pattern in self.places.iter().chain(COMMON_DIRECTORIES) {
             all.extend(expand(pattern));
         }
-        for root in CONDA {
+        for root in CONDA_PREFIXES {
             all.extend(expand(&format!("{root}/bin")));
             all.extend(expand(&format!("{root}/envs/*/bin")));
         }

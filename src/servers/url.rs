@@ -9,16 +9,17 @@ use serde::{Deserialize, Serialize};
 use super::error::{ErrorKind, Result};
 use super::url_parts::UrlParts;
 
-const MALFORMED: &str = "it is malformed; percent-encode any `/`, `?`, `@` or `%` in the password";
+const MALFORMED_URL: &str =
+    "it is malformed; percent-encode any `/`, `?`, `@` or `%` in the password";
 
-const RESERVED: &AsciiSet = &NON_ALPHANUMERIC
+const PERCENT_ENCODED_CHARACTERS: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')
     .remove(b'~');
 
 /// The parameters of libpq that decide how to reach a server and log in.
-const LIBPQ: &[&str] = &[
+const LIBPQ_PARAMETERS: &[&str] = &[
     "application_name",
     "channel_binding",
     "connect_timeout",
@@ -58,7 +59,7 @@ const LIBPQ: &[&str] = &[
 ];
 
 /// Those of them whose value is a path.
-const LIBPQ_PATHS: &[&str] = &[
+const LIBPQ_PATH_PARAMETERS: &[&str] = &[
     "passfile",
     "sslcert",
     "sslcrl",
@@ -124,7 +125,7 @@ impl DatabaseUrl {
         }
         let parts = UrlParts::split(rest);
         if parts.path.contains('@') {
-            return Err(MALFORMED);
+            return Err(MALFORMED_URL);
         }
 
         let login = parts.login.unwrap_or_default();
@@ -136,7 +137,7 @@ impl DatabaseUrl {
         let query = parts.query.unwrap_or_default();
         let mut others = Vec::new();
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-            match pair.split_once('=').ok_or(MALFORMED)? {
+            match pair.split_once('=').ok_or(MALFORMED_URL)? {
                 ("user", value) => user = value,
                 ("password", value) => password = value,
                 ("host", value) => host = value,
@@ -145,7 +146,7 @@ impl DatabaseUrl {
                 ("sslpassword", _) => {
                     return Err("`sslpassword` would be visible in the arguments of `psql`");
                 }
-                _ if login.is_empty() && pair.contains('@') => return Err(MALFORMED),
+                _ if login.is_empty() && pair.contains('@') => return Err(MALFORMED_URL),
                 _ => others.push(pair.to_owned()),
             }
         }
@@ -277,11 +278,11 @@ fn libpq_parameter(pair: &str) -> Option<String> {
     let (name, value) = pair.split_once('=')?;
     // sqlx also has `ssl-mode`, `ssl-root-cert` and the like.
     let name = name.replace("ssl-ca", "sslrootcert").replace('-', "");
-    if !LIBPQ.contains(&name.as_str()) {
+    if !LIBPQ_PARAMETERS.contains(&name.as_str()) {
         return None;
     }
 
-    let value = if LIBPQ_PATHS.contains(&name.as_str()) && value != "system" {
+    let value = if LIBPQ_PATH_PARAMETERS.contains(&name.as_str()) && value != "system" {
         // The sessions of the run may have another working directory.
         let path = decode(value).unwrap_or_else(|_| value.to_owned());
         let path = std::path::absolute(path).unwrap_or_default();
@@ -293,16 +294,16 @@ fn libpq_parameter(pair: &str) -> Option<String> {
 }
 
 fn encode(text: &str) -> String {
-    utf8_percent_encode(text, RESERVED).to_string()
+    utf8_percent_encode(text, PERCENT_ENCODED_CHARACTERS).to_string()
 }
 
 fn decode(text: &str) -> Result<String, UrlProblem> {
     let decoded = percent_decode_str(text)
         .decode_utf8()
-        .map_err(|_| MALFORMED)?;
+        .map_err(|_| MALFORMED_URL)?;
     // Each valid escape makes the text two bytes shorter.
     if decoded.len() + 2 * text.matches('%').count() != text.len() {
-        return Err(MALFORMED);
+        return Err(MALFORMED_URL);
     }
     Ok(decoded.into_owned())
 }

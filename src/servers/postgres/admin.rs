@@ -19,12 +19,12 @@ use crate::servers::blocking;
 use crate::servers::error::{ErrorKind, Result, print_note_once};
 
 /// The most sessions of a run. Each takes one of the server's connections.
-const SESSIONS: usize = 4;
+const MAX_SESSIONS: usize = 4;
 
-const SOCKET: &str = "admin";
+const SOCKET_NAME: &str = "admin";
 
 /// A request that begins with this is a note to print. Any other is a script.
-const NOTE: &str = "-- note: ";
+const NOTE_PREFIX: &str = "-- note: ";
 
 /// The way to the run's sessions on one server.
 #[derive(Clone, Serialize, Deserialize)]
@@ -46,7 +46,7 @@ impl ServerAdmin {
             psql: psql.clone(),
             idle: Mutex::new(vec![first]),
         };
-        let served = UnixListener::bind(directory.join(SOCKET)).and_then(|it| pool.serve(&it));
+        let served = UnixListener::bind(directory.join(SOCKET_NAME)).and_then(|it| pool.serve(&it));
         Ok(Self {
             psql,
             socket_directory: served.is_ok().then_some(directory),
@@ -58,7 +58,7 @@ impl ServerAdmin {
     /// Runs a script that leaves its session unchanged, and returns the rows.
     pub(super) async fn sql(&self, script: String) -> Result<String> {
         let admin = self.clone();
-        blocking::unblocked(move || admin.blocking_sql(&script, psql::LIMIT)).await
+        blocking::unblocked(move || admin.blocking_sql(&script, psql::SCRIPT_TIMEOUT)).await
     }
 
     pub(super) fn blocking_sql(&self, script: &str, limit: Duration) -> Result<String> {
@@ -74,7 +74,7 @@ impl ServerAdmin {
     pub(super) async fn note(&self, note: String) {
         let admin = self.clone();
         let print = move || {
-            admin.print_once(&note, psql::LIMIT);
+            admin.print_once(&note, psql::SCRIPT_TIMEOUT);
             Ok(())
         };
         // Without a thread, only the note is lost.
@@ -84,7 +84,7 @@ impl ServerAdmin {
     /// Prints a note, unless the run has printed it before. It goes to the runner's standard error,
     /// because nextest hides the output of a test that passes.
     pub(super) fn print_once(&self, note: &str, limit: Duration) {
-        let request = format!("{NOTE}{note}");
+        let request = format!("{NOTE_PREFIX}{note}");
         let send = |stream| exchange::ask(&stream, &request, Some(limit)).ok();
         if self.connect().and_then(send).is_none() {
             print_note_once(note);
@@ -92,7 +92,7 @@ impl ServerAdmin {
     }
 
     fn connect(&self) -> Option<UnixStream> {
-        UnixStream::connect(self.socket_directory.as_ref()?.join(SOCKET)).ok()
+        UnixStream::connect(self.socket_directory.as_ref()?.join(SOCKET_NAME)).ok()
     }
 }
 
@@ -104,7 +104,7 @@ struct SessionPool {
 impl SessionPool {
     fn serve(self, listener: &UnixListener) -> io::Result<()> {
         let pool = Arc::new(self);
-        for _ in 0..SESSIONS {
+        for _ in 0..MAX_SESSIONS {
             let pool = Arc::clone(&pool);
             let listener = listener.try_clone()?;
             blocking::spawn(move || {
@@ -119,7 +119,7 @@ impl SessionPool {
 
     fn answer(&self, stream: &UnixStream) -> io::Result<()> {
         let request = exchange::receive(stream)?;
-        if let Some(note) = request.strip_prefix(NOTE) {
+        if let Some(note) = request.strip_prefix(NOTE_PREFIX) {
             print_note_once(note);
             return exchange::reply(stream, Ok(String::new()));
         }

@@ -368,10 +368,10 @@ impl Postgres {
             ("setting", !self.settings.all().is_empty()),
             ("files", !self.files.is_empty()),
         ];
-        refuse_for_existing(existing::VARIABLE, &options)?;
+        refuse_for_existing(existing::URL_VARIABLE, &options)?;
         let server = existing::connect().await?;
         let version = server.psql.version;
-        self.versions.check(existing::VARIABLE, version)?;
+        self.versions.check(existing::URL_VARIABLE, version)?;
         let locale = Locale::parse(self.locale.as_deref(), version)?;
         templates::database(server, locale, self.owner, steps).await
     }

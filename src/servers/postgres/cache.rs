@@ -20,17 +20,17 @@ use rustix::process::geteuid;
 use crate::servers::blocking;
 use crate::servers::programs::{system_tool, variable};
 
-const DATA: &str = "data";
-const PASSWORD: &str = "password";
-const MANIFEST: &str = "manifest";
+const DATA_DIRECTORY: &str = "data";
+const PASSWORD_FILE: &str = "password";
+const MANIFEST_FILE: &str = "manifest";
 
 /// An entry that no run has used for this long is removed when another one is written.
-const UNUSED: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+const UNUSED_ENTRY_RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// The arguments of `find` that print the checksum of each file, and the name of each directory.
 /// Anything else, or with another mode, is listed with details. `cksum` is much faster than code in
 /// a debug build.
-const DESCRIBE: &str = "-type f -perm 600 -exec cksum {} + \
+const FIND_ARGUMENTS: &str = "-type f -perm 600 -exec cksum {} + \
                         -o -type d -perm 700 -print \
                         -o -exec ls -dn {} +";
 
@@ -74,7 +74,7 @@ impl CacheEntry {
     }
 
     pub(super) fn data_directory(&self) -> PathBuf {
-        self.path.join(DATA)
+        self.path.join(DATA_DIRECTORY)
     }
 
     /// Returns the superuser's password if the entry is complete and unchanged.
@@ -85,7 +85,7 @@ impl CacheEntry {
         if !self.matches_manifest() {
             return None;
         }
-        fs::read_to_string(self.path.join(PASSWORD)).ok()
+        fs::read_to_string(self.path.join(PASSWORD_FILE)).ok()
     }
 
     /// Copies a data directory into the entry, unless another run does so or has done so.
@@ -129,7 +129,7 @@ impl CacheEntry {
     }
 
     fn matches_manifest(&self) -> bool {
-        let Ok(manifest) = fs::read_to_string(self.path.join(MANIFEST)) else {
+        let Ok(manifest) = fs::read_to_string(self.path.join(MANIFEST_FILE)) else {
             return false;
         };
         self.describe().is_ok_and(|actual| actual == manifest)
@@ -140,7 +140,8 @@ impl CacheEntry {
         let Ok(files) = self.path.read_dir() else {
             return self.path.is_dir();
         };
-        let is_part_of_entry = |name: &OsStr| name == DATA || name == PASSWORD || name == MANIFEST;
+        let is_part_of_entry =
+            |name: &OsStr| name == DATA_DIRECTORY || name == PASSWORD_FILE || name == MANIFEST_FILE;
         files
             .flatten()
             .any(|file| !is_part_of_entry(&file.file_name()))
@@ -149,15 +150,16 @@ impl CacheEntry {
     fn write(&self, data: &Path, password: &str) -> io::Result<()> {
         create_private(&self.path)?;
         copy_directory(data, &self.data_directory())?;
-        fs::write(self.path.join(PASSWORD), password)?;
-        fs::set_permissions(self.path.join(PASSWORD), Permissions::from_mode(0o600))?;
-        fs::write(self.path.join(MANIFEST), self.describe()?)
+        fs::write(self.path.join(PASSWORD_FILE), password)?;
+        fs::set_permissions(self.path.join(PASSWORD_FILE), Permissions::from_mode(0o600))?;
+        fs::write(self.path.join(MANIFEST_FILE), self.describe()?)
     }
 
     /// Returns the manifest of the files as they are now.
     fn describe(&self) -> io::Result<String> {
         let mut find = system_tool("find");
-        find.args([DATA, PASSWORD]).args(DESCRIBE.split(' '));
+        find.args([DATA_DIRECTORY, PASSWORD_FILE])
+            .args(FIND_ARGUMENTS.split(' '));
         find.current_dir(&self.path).env("LC_ALL", "C");
         let output = blocking::output(find, Vec::new(), Duration::from_secs(60));
         let output = crate::block_on(output).map_err(io::Error::other)?;
@@ -187,7 +189,9 @@ impl CacheEntry {
 
     fn is_unused(&self) -> io::Result<bool> {
         let last_use = self.path.symlink_metadata()?.modified()?;
-        Ok(last_use.elapsed().is_ok_and(|age| age > UNUSED))
+        Ok(last_use
+            .elapsed()
+            .is_ok_and(|age| age > UNUSED_ENTRY_RETENTION))
     }
 
     /// Proof of ownership: the path has the name of an entry, is no link, and holds nothing but a
@@ -278,7 +282,7 @@ mod tests {
     }
 
     fn make_old(path: &Path) {
-        let long_ago = SystemTime::now() - 2 * UNUSED;
+        let long_ago = SystemTime::now() - 2 * UNUSED_ENTRY_RETENTION;
         File::open(path).unwrap().set_modified(long_ago).unwrap();
     }
 
@@ -287,11 +291,11 @@ mod tests {
         let damages: [fn(&Path) -> io::Result<()>; 8] = [
             |entry| fs::write(entry.join("data/file"), "wrong"),
             |entry| fs::write(entry.join("data/postmaster.pid"), ""),
-            |entry| fs::write(entry.join(PASSWORD), "other"),
-            |entry| fs::write(entry.join(MANIFEST), ""),
+            |entry| fs::write(entry.join(PASSWORD_FILE), "other"),
+            |entry| fs::write(entry.join(MANIFEST_FILE), ""),
             |entry| fs::remove_file(entry.join("data/file")),
             |entry| fs::remove_dir(entry.join("data/empty")),
-            |entry| fs::set_permissions(entry.join(DATA), Permissions::from_mode(0o755)),
+            |entry| fs::set_permissions(entry.join(DATA_DIRECTORY), Permissions::from_mode(0o755)),
             |entry| remove(entry).and_then(|()| fs::write(entry, "")),
         ];
         for (key, damage) in (0..).zip(damages) {
@@ -326,9 +330,9 @@ mod tests {
         fs::create_dir(cache.join("thesis")).unwrap();
         fs::write(cache.join("thesis.lock"), "").unwrap();
         let same_layout = cache.join("0123456789abcdef");
-        fs::create_dir_all(same_layout.join(DATA)).unwrap();
-        fs::write(same_layout.join(PASSWORD), "mine").unwrap();
-        fs::write(same_layout.join(MANIFEST), "mine").unwrap();
+        fs::create_dir_all(same_layout.join(DATA_DIRECTORY)).unwrap();
+        fs::write(same_layout.join(PASSWORD_FILE), "mine").unwrap();
+        fs::write(same_layout.join(MANIFEST_FILE), "mine").unwrap();
 
         let bystanders = [
             cache.join("backup"),
@@ -352,7 +356,7 @@ mod tests {
     #[test]
     fn a_damaged_entry_with_other_files_is_not_replaced() {
         let entry = stored(1, "");
-        fs::write(entry.path.join(MANIFEST), "").unwrap();
+        fs::write(entry.path.join(MANIFEST_FILE), "").unwrap();
         fs::write(entry.path.join("notes"), "mine").unwrap();
 
         let source = crate::priv_dir().unwrap().join("source");

@@ -17,7 +17,7 @@ use crate::servers::error::{Error, ErrorKind, WithKind, print_note};
 use crate::servers::hold::HandleCount;
 
 /// The time limit of a drop, which no limit of a test covers.
-const DROP_LIMIT: Duration = Duration::from_secs(60);
+const DROP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A PostgreSQL database, from [`Postgres::database`](super::Postgres::database) or
 /// [`Template::database`].
@@ -163,7 +163,7 @@ impl Database {
         let mut script =
             format!("CREATE DATABASE {name} TEMPLATE {template} {owner} {options} {strategy};");
         script += &self.mark_statement(false);
-        if template.starts_with(name::PREFIX) {
+        if template.starts_with(name::DATABASE_PREFIX) {
             script += &statements::copy_settings(name, template);
         }
 
@@ -230,7 +230,7 @@ impl Database {
             // Without this mark, any later run may drop the database.
             let _ = self
                 .server
-                .blocking_sql(&self.mark_statement(true), DROP_LIMIT);
+                .blocking_sql(&self.mark_statement(true), DROP_TIMEOUT);
         } else if is_dumped {
             self.drop_from_server();
         }
@@ -242,11 +242,11 @@ impl Database {
         }
         let query =
             version_table::query_in_copy(&self.server.psql, &self.name, &self.source.template);
-        if let Ok(table) = self.server.blocking_sql(&query, DROP_LIMIT)
+        if let Ok(table) = self.server.blocking_sql(&query, DROP_TIMEOUT)
             && !table.is_empty()
         {
             self.server
-                .print_once(&version_table::migrated_again(&table), DROP_LIMIT);
+                .print_once(&version_table::migrated_again(&table), DROP_TIMEOUT);
         }
     }
 
@@ -278,7 +278,7 @@ impl Database {
         );
         let dropped = hold
             .release()
-            .and_then(|()| server.blocking_sql(&script, DROP_LIMIT));
+            .and_then(|()| server.blocking_sql(&script, DROP_TIMEOUT));
         if let Err(error) = dropped
             && server.psql.is_existing
         {
@@ -366,7 +366,7 @@ impl Database {
             Err(error)
                 if self.source.lacks_versions && version_table::is_missing(&error.to_string()) =>
             {
-                Err(error.help(version_table::HELP))
+                Err(error.help(version_table::VERSION_TABLE_HELP))
             }
             result => result,
         }

@@ -11,8 +11,8 @@ use crate::servers::blocking;
 use crate::servers::error::{ErrorKind, Result};
 use crate::servers::programs::shell_command;
 
-const MOST_BYTES: usize = 16 << 20;
-const LIMIT: Duration = Duration::from_secs(5);
+const MAX_DUMP_BYTES: usize = 16 << 20;
+const DUMP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Dumps `database` if the calling test fails. The report's command loads it into a new database,
 /// whose name is derived from `name`. `is_dumped` is set once there is a dump. Only a database on
@@ -67,11 +67,11 @@ fn pg_dump(database: &PsqlLogin) -> Result<Vec<u8>> {
     let output = crate::block_on(blocking::output_up_to(
         command,
         Vec::new(),
-        LIMIT,
-        MOST_BYTES,
+        DUMP_TIMEOUT,
+        MAX_DUMP_BYTES,
     ))?;
-    if output.stdout.len() > MOST_BYTES {
-        let text = format!("it would be larger than {} MiB", MOST_BYTES >> 20);
+    if output.stdout.len() > MAX_DUMP_BYTES {
+        let text = format!("it would be larger than {} MiB", MAX_DUMP_BYTES >> 20);
         return Err(ErrorKind::Other.error(text));
     }
     if !output.status.success() {

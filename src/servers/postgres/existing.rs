@@ -16,17 +16,17 @@ use crate::servers::programs::package_directory;
 use crate::servers::url::DatabaseUrl;
 use crate::servers::versions::major;
 
-pub(super) const VARIABLE: &str = "PEER_POSTGRES_URL";
+pub(super) const URL_VARIABLE: &str = "PEER_POSTGRES_URL";
 
 /// Asks for the server's version and time, the user's OID, and what libpq has made of the URL and
 /// of its variables.
-const DESCRIBE: &str = "
+const DESCRIBE_SERVER_SCRIPT: &str = "
     SHOW server_version; SELECT extract(epoch FROM now())::bigint;
     SELECT oid FROM pg_roles WHERE rolname = user;
     SELECT :'HOST'; SELECT :'PORT'; SELECT :'USER'; SELECT :'DBNAME'";
 
 pub(super) fn url() -> Result<Option<DatabaseUrl>> {
-    DatabaseUrl::of_variable(VARIABLE, &["postgres", "postgresql"])
+    DatabaseUrl::of_variable(URL_VARIABLE, &["postgres", "postgresql"])
 }
 
 pub(super) async fn connect() -> Result<ServerAdmin> {
@@ -44,9 +44,11 @@ async fn existing_server(program: PathBuf) -> Result<ServerAdmin> {
         version: 0,
         is_existing: true,
     };
-    let headline = format!("cannot use the server of `{VARIABLE}`, {}", psql.url);
+    let headline = format!("cannot use the server of `{URL_VARIABLE}`, {}", psql.url);
     let mut session = PsqlSession::open(psql.command())?;
-    let answer = session.run(DESCRIBE).map_err(|it| it.below(&headline))?;
+    let answer = session
+        .run(DESCRIBE_SERVER_SCRIPT)
+        .map_err(|it| it.below(&headline))?;
     let rows: Vec<&str> = answer.lines().collect();
     let [version, now, user_oid, host, port, user, database] = rows[..] else {
         return Err(ErrorKind::Connection.error(format!("{headline}: it answers `{answer}`")));
@@ -94,7 +96,7 @@ fn checkout() -> u64 {
 fn url_with_defaults() -> Result<DatabaseUrl> {
     let variable = |name: &str| std::env::var(name).unwrap_or_default();
     let Some(mut url) = url()? else {
-        let text = format!("set `{VARIABLE}` before the run begins");
+        let text = format!("set `{URL_VARIABLE}` before the run begins");
         return Err(ErrorKind::InvalidInput.error(text));
     };
 

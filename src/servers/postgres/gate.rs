@@ -12,7 +12,7 @@ use super::statements;
 use crate::servers::hold::WeakHandleCount;
 
 /// The time limit of a statement, which no limit of a test covers.
-const LIMIT: Duration = Duration::from_secs(60);
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone)]
 pub(super) struct ConnectionGate {
@@ -41,7 +41,7 @@ impl ConnectionGate {
         // If the server refuses, the drop of the database reports that.
         let _ = self
             .server
-            .blocking_sql(&statements::close(&self.database), LIMIT);
+            .blocking_sql(&statements::close(&self.database), STATEMENT_TIMEOUT);
     }
 
     /// Allows connections again, for a dump, for the last checks or for the user.
@@ -50,7 +50,7 @@ impl ConnectionGate {
         if was_closed {
             let statement = format!("ALTER DATABASE {} ALLOW_CONNECTIONS true;", self.database);
             // If the server refuses, the next connection reports that.
-            let _ = self.server.blocking_sql(&statement, LIMIT);
+            let _ = self.server.blocking_sql(&statement, STATEMENT_TIMEOUT);
         }
     }
 }

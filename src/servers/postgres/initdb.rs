@@ -16,7 +16,7 @@ use crate::{Peer, Reason, StartOptions};
 /// Runs `initdb` with an addition to its sample of `postgresql.conf`. Before version 16, nothing
 /// else configures the servers that `initdb` itself runs, and a kill would leave their files in
 /// `/dev/shm`.
-const SCRIPT: &str = r#"set -e
+const INITDB_SCRIPT: &str = r#"set -e
 PATH=$PATH:/usr/bin:/bin
 share=$("$0" --show --username=postgres data 2>&1 | sed -n 's/^share_path=//p')
 [ -d "$share" ] || { "$0" --show --username=postgres data; exit 1; }
@@ -28,7 +28,7 @@ umask 077
 echo "$PASSWORD" > password
 exec "$0" -L "$PWD/share" --pwfile=password --username=postgres "$@" data > /dev/null"#;
 
-const SETTINGS: &str = "
+const INITDB_SETTINGS: &str = "
 dynamic_shared_memory_type = mmap
 log_checkpoints = off
 log_line_prefix = '%m [%p] %q%u@%d '
@@ -36,16 +36,16 @@ max_wal_size = 1GB";
 
 /// `initdb` records the system's locales and the versions of their libraries. These paths change
 /// with them.
-const SYSTEM_LOCALES: [&str; 3] = [
+const SYSTEM_LOCALE_PATHS: [&str; 3] = [
     "/etc/ld.so.cache",
     "/usr/lib/locale",
     "/usr/lib/locale/locale-archive",
 ];
 
 /// Admits the clients of a test network.
-const NETWORK: &[u8] = b"host all,replication all 198.19.0.0/16 md5\n";
+const TEST_NETWORK_HBA_RULE: &[u8] = b"host all,replication all 198.19.0.0/16 md5\n";
 
-const NAMELESS_USER: &str = "PostgreSQL needs a user with a name; for `docker run --user`, add \
+const NAMELESS_USER_HELP: &str = "PostgreSQL needs a user with a name; for `docker run --user`, add \
                              `-v /etc/passwd:/etc/passwd:ro`, or run as root";
 
 /// A data directory that servers copy.
@@ -137,15 +137,15 @@ fn cache_key(installation: &PostgresInstallation, arguments: &[String]) -> u64 {
         Some((found.len(), found.modified().ok()))
     };
     let programs = ["postgres", "initdb"].map(|name| stamp(&installation.directory.join(name)));
-    let locales = SYSTEM_LOCALES.map(|path| stamp(Path::new(path)));
+    let locales = SYSTEM_LOCALE_PATHS.map(|path| stamp(Path::new(path)));
     hash((
         installation,
         programs,
         locales,
         arguments,
-        SCRIPT,
-        SETTINGS,
-        NETWORK,
+        INITDB_SCRIPT,
+        INITDB_SETTINGS,
+        TEST_NETWORK_HBA_RULE,
     ))
 }
 
@@ -160,9 +160,9 @@ async fn run(
         .command(StartOptions::new(), "/bin/sh".into(), false)
         .name(crate::random_name("initdb"))
         .own_dir(true)
-        .env_var("SETTINGS", SETTINGS)
+        .env_var("SETTINGS", INITDB_SETTINGS)
         .env_var("PASSWORD", password)
-        .args(["-c", SCRIPT])
+        .args(["-c", INITDB_SCRIPT])
         .arg(&program);
     for argument in arguments {
         options = options.arg(argument);
@@ -179,7 +179,7 @@ async fn run(
     File::options()
         .append(true)
         .open(&rules)
-        .and_then(|mut file| file.write_all(NETWORK))
+        .and_then(|mut file| file.write_all(TEST_NETWORK_HBA_RULE))
         .map_err(|error| Error::file("write", &rules, error))?;
     Ok(path)
 }
@@ -191,9 +191,9 @@ fn failure(initdb: &Peer) -> Error {
 
     let error = ErrorKind::Start.error(&output);
     if output.contains("could not look up effective user ID") {
-        error.help(NAMELESS_USER)
+        error.help(NAMELESS_USER_HELP)
     } else if output.contains("locale") || output.contains("ICU") {
-        error.help(locale::HELP)
+        error.help(locale::LOCALE_HELP)
     } else {
         error
     }

@@ -36,7 +36,7 @@ const POSTGRES: ServerProduct = ServerProduct {
 };
 
 /// The arguments of `unshare` with which root looks like `nobody`, and still owns its files.
-const UNSHARE: [&str; 2] = ["--map-user=65534", "--map-group=65534"];
+const UNSHARE_ARGUMENTS: [&str; 2] = ["--map-user=65534", "--map-group=65534"];
 
 #[derive(Clone, Hash, Serialize, Deserialize)]
 pub(super) struct PostgresInstallation {
@@ -64,9 +64,14 @@ impl PostgresInstallation {
             // No peer of a network is root.
             _ if is_in_network => options.program(program),
             Some(user) => options.program(program).user(user.as_str()),
-            None if self.unshares => {
-                options.program(("unshare", [UNSHARE[0].into(), UNSHARE[1].into(), program]))
-            }
+            None if self.unshares => options.program((
+                "unshare",
+                [
+                    UNSHARE_ARGUMENTS[0].into(),
+                    UNSHARE_ARGUMENTS[1].into(),
+                    program,
+                ],
+            )),
             None => options.program(program),
         }
     }
@@ -169,7 +174,7 @@ fn try_as(user: &str, uid: u32, postgres: &Path) -> Result<(), Error> {
 
 fn works_in_user_namespace(postgres: &Path) -> bool {
     let mut unshare = tethered("unshare");
-    unshare.args(UNSHARE).arg(postgres);
+    unshare.args(UNSHARE_ARGUMENTS).arg(postgres);
     ask(unshare, "--version").is_ok()
 }
 

@@ -11,7 +11,7 @@ const DEFAULT_CTYPE: &str = if cfg!(target_os = "macos") {
     "C.UTF-8"
 };
 
-pub(super) const HELP: &str = "give `locale` a language tag such as `en-US`, which needs \
+pub(super) const LOCALE_HELP: &str = "give `locale` a language tag such as `en-US`, which needs \
                                PostgreSQL 15 with ICU, or a UTF-8 locale that `locale -a` lists \
                                on the server's machine";
 
@@ -32,7 +32,7 @@ impl Locale {
         };
         let refused = |why: &str| {
             let text = format!("the locale `{name}` is refused: {why}");
-            Err(ErrorKind::InvalidInput.error(text).help(HELP))
+            Err(ErrorKind::InvalidInput.error(text).help(LOCALE_HELP))
         };
 
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
@@ -96,7 +96,7 @@ pub(super) fn refuse_unknown(name: &str) -> Result {
         return Ok(());
     }
     let text = format!("the server does not know the locale `{name}`");
-    Err(ErrorKind::InvalidInput.error(text).help(HELP))
+    Err(ErrorKind::InvalidInput.error(text).help(LOCALE_HELP))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 /// How long the database of a failed test stays if its checkout never runs again.
-const KEPT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+const FAILED_DATABASE_RETENTION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// The comment of a role that `peer` has created. The name of the role follows.
 pub(super) const ROLE_COMMENT_PREFIX: &str = "created by peer, and dropped after its last test: ";
@@ -71,7 +71,7 @@ impl DatabaseMark {
             return false;
         }
         let age = Duration::from_secs(own.began.saturating_sub(self.run.began));
-        !self.has_failed || self.run.checkout == own.checkout || age > KEPT
+        !self.has_failed || self.run.checkout == own.checkout || age > FAILED_DATABASE_RETENTION
     }
 }
 
@@ -79,16 +79,20 @@ impl DatabaseMark {
 mod tests {
     use super::*;
 
-    const FAILED: &str = "name=peer_a run=1 checkout=2 began=3 failed=true";
+    const FAILED_TEST_COMMENT: &str = "name=peer_a run=1 checkout=2 began=3 failed=true";
 
     #[test]
     fn only_an_unchanged_mark_counts() {
-        assert!(DatabaseMark::parse("peer_a", FAILED).is_some());
-        assert!(DatabaseMark::parse("peer_renamed", FAILED).is_none());
-        assert!(DatabaseMark::parse("peer_a", &format!("{FAILED} keep")).is_none());
+        assert!(DatabaseMark::parse("peer_a", FAILED_TEST_COMMENT).is_some());
+        assert!(DatabaseMark::parse("peer_renamed", FAILED_TEST_COMMENT).is_none());
+        assert!(DatabaseMark::parse("peer_a", &format!("{FAILED_TEST_COMMENT} keep")).is_none());
         assert!(DatabaseMark::parse("peer_a", "").is_none());
-        assert!(DatabaseMark::parse("peer_a", &format!("{FAILED} creator=10")).is_some());
-        assert!(DatabaseMark::parse("peer_a", &format!("{FAILED} creator=me")).is_none());
+        assert!(
+            DatabaseMark::parse("peer_a", &format!("{FAILED_TEST_COMMENT} creator=10")).is_some()
+        );
+        assert!(
+            DatabaseMark::parse("peer_a", &format!("{FAILED_TEST_COMMENT} creator=me")).is_none()
+        );
     }
 
     #[test]
@@ -98,8 +102,8 @@ mod tests {
             checkout,
             began,
         };
-        let much_later = 2 * KEPT.as_secs();
-        let mut mark = DatabaseMark::parse("peer_a", FAILED).unwrap();
+        let much_later = 2 * FAILED_DATABASE_RETENTION.as_secs();
+        let mut mark = DatabaseMark::parse("peer_a", FAILED_TEST_COMMENT).unwrap();
         assert!(mark.is_abandoned(run(2, 4), &[9]));
         assert!(!mark.is_abandoned(run(7, 4), &[9]));
         assert!(mark.is_abandoned(run(7, much_later), &[9]));

@@ -2,10 +2,10 @@
 
 use std::hash::{BuildHasher, DefaultHasher, Hash, Hasher, RandomState};
 
-pub(super) const PREFIX: &str = "peer_";
+pub(super) const DATABASE_PREFIX: &str = "peer_";
 
 /// PostgreSQL truncates longer names.
-pub(super) const LONGEST: usize = 63;
+pub(super) const MAX_NAME_BYTES: usize = 63;
 
 /// Returns 64 random bits as text. The keys of the hash come from the operating system, and differ
 /// for each call.
@@ -27,8 +27,8 @@ pub(super) fn of_test(path: &str) -> String {
         .filter(|word| !word.is_empty())
         .collect();
     let name = format!("{}_{}", words.join("_").to_ascii_lowercase(), random());
-    let excess = (PREFIX.len() + name.len()).saturating_sub(LONGEST);
-    format!("{PREFIX}{}", &name[excess..])
+    let excess = (DATABASE_PREFIX.len() + name.len()).saturating_sub(MAX_NAME_BYTES);
+    format!("{DATABASE_PREFIX}{}", &name[excess..])
 }
 
 #[cfg(test)]
@@ -44,7 +44,10 @@ mod tests {
             &"Long::é".repeat(99),
         ] {
             let name = of_test(test);
-            assert!(name.starts_with("peer_") && name.len() <= LONGEST, "{name}");
+            assert!(
+                name.starts_with("peer_") && name.len() <= MAX_NAME_BYTES,
+                "{name}"
+            );
             assert!(
                 name.bytes()
                     .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_')),

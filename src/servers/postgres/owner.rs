@@ -10,8 +10,8 @@ use super::{existing, name};
 use crate::servers::error::{Error, ErrorKind, Result};
 
 pub(super) fn check_name(role: &str) -> Result {
-    let problem = if role.is_empty() || role.len() > name::LONGEST {
-        format!("must have 1 to {} bytes", name::LONGEST)
+    let problem = if role.is_empty() || role.len() > name::MAX_NAME_BYTES {
+        format!("must have 1 to {} bytes", name::MAX_NAME_BYTES)
     } else if role.contains(char::is_control) {
         "has a control character".to_owned()
     } else if role.starts_with("pg_") || ["public", "none"].contains(&role) {
@@ -128,7 +128,7 @@ fn explain(error: Error, superuser: &PsqlLogin, role: &str) -> Error {
     error.help(&format!(
         "`peer` changes no existing role, and logs in with the password of `{variable}`; make \
          `{role}` the user of that URL, or give `owner` a new name and the URL's user `CREATEROLE`",
-        variable = existing::VARIABLE
+        variable = existing::URL_VARIABLE
     ))
 }
 

@@ -7,7 +7,7 @@ use super::psql::{self, PsqlLogin};
 
 /// Selects whether the role bypasses all policies, and then the first tables whose policies it
 /// bypasses. The tables of extensions are not the user's.
-const BYPASSED_TABLES: &str = "
+const BYPASSED_TABLES_QUERY: &str = "
     SELECT rolsuper OR rolbypassrls FROM pg_catalog.pg_roles WHERE rolname = user;
     SELECT oid::regclass FROM pg_catalog.pg_class
     WHERE (relrowsecurity OR oid IN (SELECT polrelid FROM pg_catalog.pg_policy))
@@ -19,12 +19,17 @@ const BYPASSED_TABLES: &str = "
 const MAX_NAMED_TABLES: usize = 3;
 
 /// The time limit of that query, which may run after its test has ended.
-const QUERY_LIMIT: Duration = Duration::from_secs(10);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns a note if `database` has policies that do not apply to its user.
 pub(super) async fn note_if_bypassed(database: &PsqlLogin) -> Option<String> {
     // If the user cannot connect, the test itself reports that.
-    let rows = psql::run(database.command(), BYPASSED_TABLES.into(), QUERY_LIMIT).await;
+    let rows = psql::run(
+        database.command(),
+        BYPASSED_TABLES_QUERY.into(),
+        QUERY_TIMEOUT,
+    )
+    .await;
     note(&database.url.user, &rows.ok()?)
 }
 

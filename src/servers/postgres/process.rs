@@ -21,7 +21,7 @@ use crate::servers::url::DatabaseUrl;
 use crate::{Peer, Ready, Shutdown, Signal};
 
 /// Settings that hold whatever a distribution or the user has put into `postgresql.conf`.
-const FIXED: &[&str] = &[
+const FIXED_SETTINGS: &[&str] = &[
     "unix_socket_directories=",
     "dynamic_shared_memory_type=mmap",
     "logging_collector=off",
@@ -30,7 +30,7 @@ const FIXED: &[&str] = &[
 ];
 
 /// The defaults of the run's server.
-const SHARED: &[&str] = &[
+const SHARED_SERVER_DEFAULTS: &[&str] = &[
     "fsync=off",
     "full_page_writes=off",
     "autovacuum=off",
@@ -71,7 +71,7 @@ pub(super) fn objection(name: &str, value: &str) -> Option<&'static str> {
 /// Starts the server that the tests of a run share.
 #[crate::shared(timetrap = "10m", crate = "crate")]
 pub(super) async fn postgres_server(config: ServerConfig) -> Result<ServerAdmin> {
-    let (_, psql, session) = config.start_empty(SHARED).await?;
+    let (_, psql, session) = config.start_empty(SHARED_SERVER_DEFAULTS).await?;
     ServerAdmin::serve(psql, session)
 }
 
@@ -151,7 +151,7 @@ impl ServerConfig {
 
     fn arguments(&self, port: u16, defaults: &[&str]) -> Vec<String> {
         let mut arguments = vec!["-D".to_owned(), "data".to_owned(), format!("--port={port}")];
-        for setting in FIXED.iter().chain(defaults) {
+        for setting in FIXED_SETTINGS.iter().chain(defaults) {
             arguments.push(format!("--{setting}"));
         }
         for (name, value) in self.settings.all() {

@@ -13,7 +13,7 @@ use crate::servers::error::{Error, ErrorKind, Result};
 use crate::servers::url::DatabaseUrl;
 
 /// The time limit of a script. That of the test usually ends it earlier.
-pub(super) const LIMIT: Duration = Duration::from_secs(600);
+pub(super) const SCRIPT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The way to one database of a server.
 #[derive(Clone, Serialize, Deserialize)]
@@ -91,7 +91,7 @@ impl PsqlLogin {
 
     /// Runs statements in a new process.
     pub(super) async fn sql(&self, text: &str) -> Result<String> {
-        run(self.command(), text.into(), LIMIT).await
+        run(self.command(), text.into(), SCRIPT_TIMEOUT).await
     }
 
     /// Returns a `psql` that reads a script from its input, and exits at the first error.

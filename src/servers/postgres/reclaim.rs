@@ -13,19 +13,19 @@ use crate::servers::blocking;
 use crate::servers::error::{ErrorKind, Result, print_note};
 
 /// The first key of the advisory locks: `peer` in ASCII.
-const LOCK_CLASS: u32 = 0x7065_6572;
+const ADVISORY_LOCK_CLASS: u32 = 0x7065_6572;
 
 /// How often a run checks the connection that holds its lock.
-const HEARTBEAT: Duration = Duration::from_millis(250);
+const LOCK_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long a live run may take to get its lock back.
-const GRACE: Duration = Duration::from_secs(1);
+const RECONNECT_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 /// The time limit of the drop of roles, which no limit of a test covers.
 const DROP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Lists the name, the presence of a client, and the comment of each database that may be ours.
-const CANDIDATES: &str = "
+const CANDIDATES_QUERY: &str = "
     SELECT datname, EXISTS (
         SELECT FROM pg_stat_activity WHERE datid = pg_database.oid AND usesysid IS NOT NULL
     ), description
@@ -36,13 +36,16 @@ const CANDIDATES: &str = "
 
 /// Holds the lock of `run` until this process exits.
 pub(super) fn hold_lock(server: PsqlLogin, run: RunIdentity) -> Result {
-    let lock = format!("SELECT pg_advisory_lock_shared({LOCK_CLASS}, {})", run.id);
+    let lock = format!(
+        "SELECT pg_advisory_lock_shared({ADVISORY_LOCK_CLASS}, {})",
+        run.id
+    );
     let mut session = PsqlSession::open(server.command())?;
     session.run(&lock)?;
 
     blocking::spawn(move || {
         loop {
-            std::thread::park_timeout(HEARTBEAT);
+            std::thread::park_timeout(LOCK_CHECK_INTERVAL);
             if session.run(&lock).is_err()
                 && let Ok(new) = PsqlSession::open(server.command())
             {
@@ -57,7 +60,9 @@ pub(super) fn hold_lock(server: PsqlLogin, run: RunIdentity) -> Result {
 
 /// Selects the ids of the runs that hold their lock.
 fn live_runs_query() -> String {
-    format!("SELECT objid FROM pg_locks WHERE locktype = 'advisory' AND classid = {LOCK_CLASS}")
+    format!(
+        "SELECT objid FROM pg_locks WHERE locktype = 'advisory' AND classid = {ADVISORY_LOCK_CLASS}"
+    )
 }
 
 /// Proof of ownership: this user has created the database, and it still has the name and the exact
@@ -66,7 +71,7 @@ fn live_runs_query() -> String {
 pub(super) async fn drop_abandoned(server: &ServerAdmin, own: RunIdentity) -> Result {
     let mut marks = abandoned(server, own).await?;
     if marks.iter().any(|mark| !mark.has_failed) {
-        let wait = format!("SELECT pg_sleep({})", GRACE.as_secs());
+        let wait = format!("SELECT pg_sleep({})", RECONNECT_GRACE_PERIOD.as_secs());
         server.sql(wait).await?;
         let later = abandoned(server, own).await?;
         marks.retain(|mark| later.iter().any(|it| it.database == mark.database));
@@ -106,7 +111,7 @@ pub(super) fn drop_unused_roles(server: &ServerAdmin, own: RunIdentity) {
 
 async fn abandoned(server: &ServerAdmin, own: RunIdentity) -> Result<Vec<DatabaseMark>> {
     // A run takes its lock before it creates a database, so the locks must be read last.
-    let candidates = server.sql(CANDIDATES.to_owned()).await?;
+    let candidates = server.sql(CANDIDATES_QUERY.to_owned()).await?;
     let locks = server.sql(live_runs_query()).await?;
     let mut live_runs: Vec<u32> = locks.lines().filter_map(|id| id.parse().ok()).collect();
 

@@ -19,7 +19,7 @@ impl PsqlSession {
     /// A failure to connect is the error of the first script.
     pub(super) fn open(command: Command) -> Result<Self> {
         Ok(Self {
-            psql: InteractiveCommand::start(command, psql::LIMIT).map_err(cannot_run)?,
+            psql: InteractiveCommand::start(command, psql::SCRIPT_TIMEOUT).map_err(cannot_run)?,
             end_mark: name::random(),
             sent_lines: 0,
         })

@@ -11,7 +11,7 @@ use crate::servers::error::Result;
 /// Selects a row for each property of a role, and of a database that belongs to no test. Its
 /// columns are the fields of [`ServerProperty`]. The memberships of a superuser have no effect, and
 /// the user of an existing server becomes a member of the roles that it creates.
-const PROPERTIES: &str = r"
+const PROPERTIES_QUERY: &str = r"
     SELECT concat_ws(E'\t', 'database', datname, '', md5(concat(datacl, ARRAY(
         SELECT setconfig::text FROM pg_db_role_setting
         WHERE setdatabase = pg_database.oid ORDER BY setrole))))
@@ -60,7 +60,7 @@ pub(super) struct ServerSnapshot(BTreeSet<ServerProperty>);
 
 impl ServerSnapshot {
     pub(super) async fn take(server: &ServerAdmin) -> Result<Self> {
-        let mut query = PROPERTIES.to_owned();
+        let mut query = PROPERTIES_QUERY.to_owned();
         if !server.psql.is_existing {
             query += PASSWORDS_QUERY;
         }

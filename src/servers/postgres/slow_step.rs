@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::psql::{self, PsqlLogin};
 
 /// Describes each other session of the database in one line.
-const SESSIONS: &str = r"
+const SESSIONS_QUERY: &str = r"
     SELECT format('session %s is %s%s%s: %s', pid, state,
         ' and waits for ' || wait_event_type || ':' || wait_event,
         ', blocked by session ' || nullif(array_to_string(pg_blocking_pids(pid), ', '), ''),
@@ -16,7 +16,7 @@ const SESSIONS: &str = r"
     ORDER BY backend_start LIMIT 10";
 
 /// The time limit of that query.
-const LIMIT: Duration = Duration::from_secs(5);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Calls `step`, which works on `database`. While that takes long, prints where it waits and what
 /// the sessions of the database are doing.
@@ -27,7 +27,11 @@ pub(super) fn watch<T>(subject: &str, database: &PsqlLogin, step: impl FnOnce() 
 }
 
 fn describe_sessions(database: &PsqlLogin) -> Vec<String> {
-    match crate::block_on(psql::run(database.command(), SESSIONS.into(), LIMIT)) {
+    match crate::block_on(psql::run(
+        database.command(),
+        SESSIONS_QUERY.into(),
+        QUERY_TIMEOUT,
+    )) {
         Ok(rows) if rows.is_empty() => vec!["it has no connection to its database".to_owned()],
         Ok(rows) => rows.lines().map(str::to_owned).collect(),
         Err(error) => vec![format!("its sessions are unknown: {error}")],

@@ -114,7 +114,7 @@ impl SetupPlan {
 }
 
 /// How many tests may end while they run a tool. The tool itself is then the likely cause.
-const MOST_ATTEMPTS: u32 = 5;
+const MAX_TOOL_ATTEMPTS: u32 = 5;
 
 /// Where the tests that share a template offer their tools.
 pub(super) struct ToolSharing {
@@ -132,13 +132,14 @@ impl ToolSharing {
         steps: &[SetupStep],
         shared_function: impl Fn(Vec<SharedStep>) -> F,
     ) -> Result<T> {
-        for attempt in 0..MOST_ATTEMPTS {
+        for attempt in 0..MAX_TOOL_ATTEMPTS {
             let (shared_steps, _offers) = self.offer(steps, attempt)?;
             if let ToolAttempt::Done(result) = shared_function(shared_steps).await? {
                 return Ok(result);
             }
         }
-        let text = format!("{MOST_ATTEMPTS} tests have ended while they ran the migration tool");
+        let text =
+            format!("{MAX_TOOL_ATTEMPTS} tests have ended while they ran the migration tool");
         Err(ErrorKind::Migration.error(text))
     }
 

@@ -80,7 +80,7 @@ async fn empty_template(server: ServerAdmin, locale: Locale) -> Result<Template>
         locale::refuse_unknown(&server.sql(locale.query_unknown()).await?)?;
         copy("template0")
             .await
-            .map_err(|it| it.help(locale::HELP))?
+            .map_err(|it| it.help(locale::LOCALE_HELP))?
     } else if server.psql.url.database == "template1" {
         // The sessions of this run are its clients.
         copy("template0").await?

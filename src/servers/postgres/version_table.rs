@@ -3,7 +3,7 @@
 
 use super::psql::{PsqlLogin, quote_argument};
 
-const TABLES: &[&str] = &[
+const VERSION_TABLES: &[&str] = &[
     "__diesel_schema_migrations",
     "_prisma_migrations",
     "_sqlx_migrations",
@@ -17,19 +17,19 @@ const TABLES: &[&str] = &[
     "seaql_migrations",
 ];
 
-pub(super) const HELP: &str =
+pub(super) const VERSION_TABLE_HELP: &str =
     "`migrations` fills no table of versions; run your own tool with `migrate_with` instead";
 
 /// Whether this error of the server says that such a table does not exist.
 pub(super) fn is_missing(error: &str) -> bool {
-    TABLES
+    VERSION_TABLES
         .iter()
         .any(|table| error.contains(&format!("{table}\" does not exist")))
 }
 
 /// Selects the name of such a table in the current database, or no row.
 pub(super) fn query() -> String {
-    let tables = TABLES.join("', '");
+    let tables = VERSION_TABLES.join("', '");
     format!("SELECT relname FROM pg_catalog.pg_class WHERE relname IN ('{tables}') LIMIT 1;")
 }
 
@@ -66,9 +66,11 @@ pub(super) fn in_dump(dump: &str) -> Option<&str> {
     dump.lines()
         .filter_map(|line| line.strip_prefix("CREATE TABLE ")?.strip_suffix(" ("))
         .filter_map(|qualified| qualified.rsplit('.').next())
-        .find(|table| TABLES.contains(table))
+        .find(|table| VERSION_TABLES.contains(table))
 }
 
 pub(super) fn migrated_again(table: &str) -> String {
-    format!("a tool has created `{table}`, so it may have repeated the migrations: {HELP}")
+    format!(
+        "a tool has created `{table}`, so it may have repeated the migrations: {VERSION_TABLE_HELP}"
+    )
 }

@@ -9,16 +9,16 @@ use std::process::Command;
 use super::script::{self, ScriptProperties};
 use super::{layout, order, sections};
 use crate::servers::error::{Error, ErrorKind, Result, WithKind, print_note};
-use crate::servers::postgres::psql::{self, LIMIT, PsqlLogin};
+use crate::servers::postgres::psql::{self, PsqlLogin, SCRIPT_TIMEOUT};
 use crate::servers::postgres::session::PsqlSession;
 use crate::servers::postgres::version_table;
 
 /// The SQLSTATEs of a statement that refuses a transaction, of a `COMMIT` in a procedure, and of a
 /// new value of an enum.
-const NEEDS_COMMITS: [&str; 3] = [":  25001: ", ":  2D000: ", ":  55P04: "];
+const NEEDS_COMMITS_SQLSTATES: [&str; 3] = [":  25001: ", ":  2D000: ", ":  55P04: "];
 
 /// Selects the settings that a new session would get.
-const DEFAULTS: &str = "
+const SESSION_DEFAULTS_QUERY: &str = "
     SELECT * FROM pg_catalog.pg_db_role_setting WHERE setdatabase IN (
         0, (SELECT oid FROM pg_catalog.pg_database WHERE datname = current_database()))";
 
@@ -59,7 +59,7 @@ struct SqlFile {
 struct SqlFileRunner<'a> {
     database: &'a PsqlLogin,
     purpose: FilePurpose,
-    /// A clean session, and the result of [`DEFAULTS`] at its start.
+    /// A clean session, and the result of [`SESSION_DEFAULTS_QUERY`] at its start.
     idle: Option<(PsqlSession, String)>,
 }
 
@@ -173,7 +173,7 @@ impl<'a> SqlFileRunner<'a> {
         };
         session.run([begin.as_bytes(), &file.sql, end.as_bytes()].concat())?;
 
-        let now = session.run(format!("DISCARD ALL; RESET ROLE; {DEFAULTS}"));
+        let now = session.run(format!("DISCARD ALL; RESET ROLE; {SESSION_DEFAULTS_QUERY}"));
         if now.is_ok_and(|now| now == defaults) {
             self.idle = Some((session, defaults));
         }
@@ -189,7 +189,7 @@ impl<'a> SqlFileRunner<'a> {
         // libpq's variables keeps its meaning.
         let directory = psql::quote_argument(&file.path.with_file_name("").to_string_lossy());
         let script = [format!(r"\cd {directory} \\ ").as_bytes(), &file.sql].concat();
-        crate::block_on(psql::run(command, script, LIMIT)).map(drop)
+        crate::block_on(psql::run(command, script, SCRIPT_TIMEOUT)).map(drop)
     }
 
     fn query(&mut self, query: &str) -> Result<String> {
@@ -202,7 +202,7 @@ impl<'a> SqlFileRunner<'a> {
             return Ok(idle);
         }
         let mut session = PsqlSession::open(self.command())?;
-        let defaults = session.run(DEFAULTS)?;
+        let defaults = session.run(SESSION_DEFAULTS_QUERY)?;
         Ok((session, defaults))
     }
 
@@ -215,7 +215,7 @@ impl<'a> SqlFileRunner<'a> {
     fn explain(&self, file: &SqlFile, mut error: Error) -> Error {
         let message = error.to_string();
         if version_table::is_missing(&message) {
-            error = error.help(version_table::HELP);
+            error = error.help(version_table::VERSION_TABLE_HELP);
         }
 
         let noun = match self.purpose {
@@ -232,7 +232,9 @@ impl<'a> SqlFileRunner<'a> {
 
 fn needs_commits(error: &Error) -> bool {
     let message = error.to_string();
-    NEEDS_COMMITS.iter().any(|code| message.contains(code))
+    NEEDS_COMMITS_SQLSTATES
+        .iter()
+        .any(|code| message.contains(code))
 }
 
 /// Finds the line of `script` that an error quotes. The server counts lines from the start of the

@@ -5,10 +5,10 @@ use std::path::Path;
 use super::order::{self, number};
 use crate::servers::error::{Error, ErrorKind, Result};
 
-const HELP: &str = "run your own tool with `migrate_with`, or pass each SQL file by itself";
+const LAYOUT_HELP: &str = "run your own tool with `migrate_with`, or pass each SQL file by itself";
 
 /// The endings of numbered files that may lie beside the migrations.
-const HARMLESS: &[&str] = &[".sql", ".md", ".txt", ".conf", ".bak", ".orig", "~"];
+const HARMLESS_SUFFIXES: &[&str] = &[".sql", ".md", ".txt", ".conf", ".bak", ".orig", "~"];
 
 pub(super) fn refusal(path: &Path, why: &str) -> Error {
     ErrorKind::Migration.error(format!("cannot apply `{}`: {why}", path.display()))
@@ -26,7 +26,7 @@ pub(super) fn migrations(directory: &Path) -> Result<Vec<String>> {
             "`{}` has no migrations: no `*.sql` and no `*/up.sql`",
             directory.display()
         );
-        return Err(ErrorKind::Migration.error(text).help(HELP));
+        return Err(ErrorKind::Migration.error(text).help(LAYOUT_HELP));
     }
 
     order::sort(&mut found);
@@ -37,7 +37,7 @@ pub(super) fn migrations(directory: &Path) -> Result<Vec<String>> {
 fn migration(directory: &Path, name: &str, siblings: &[String]) -> Result<Option<String>> {
     let path = directory.join(name);
     let is_numbered = !number(name).is_empty();
-    let refused = |why: &str| Err(refusal(&path, why).help(HELP));
+    let refused = |why: &str| Err(refusal(&path, why).help(LAYOUT_HELP));
 
     if path.is_dir() {
         let inner = names(&path)?;
@@ -53,7 +53,7 @@ fn migration(directory: &Path, name: &str, siblings: &[String]) -> Result<Option
             return refused("it is a baseline or a callback of Flyway");
         }
         return Ok(Some(name.to_owned()));
-    } else if is_numbered && !ends_with(name, HARMLESS) {
+    } else if is_numbered && !ends_with(name, HARMLESS_SUFFIXES) {
         return refused("it is not SQL");
     }
     Ok(None)

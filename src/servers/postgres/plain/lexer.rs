@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 /// How many words tell the kind of a statement.
-const FIRST_WORDS: usize = 8;
+const MAX_LEADING_WORDS: usize = 8;
 
 #[derive(Default)]
 pub(super) struct ScriptOutline<'a> {
@@ -43,7 +43,7 @@ pub(super) fn outline(sql: &str) -> ScriptOutline<'_> {
             SqlToken::Word => {
                 let words = Vec::new();
                 let statement = current.get_or_insert(StatementOutline { offset, words });
-                if statement.words.len() < FIRST_WORDS {
+                if statement.words.len() < MAX_LEADING_WORDS {
                     statement.words.push(&sql[range]);
                 }
             }

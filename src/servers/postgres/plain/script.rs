@@ -4,7 +4,8 @@ use super::lexer::{self, StatementOutline};
 use super::sections::comment;
 
 /// The markers of the tools that send the statements of a file one by one: goose and sql-migrate.
-const SEPARATE_STATEMENTS: [&str; 2] = ["+goose no transaction", "+migrate up notransaction"];
+const SEPARATE_STATEMENT_MARKERS: [&str; 2] =
+    ["+goose no transaction", "+migrate up notransaction"];
 
 #[derive(Debug)]
 pub(super) struct ScriptProperties {
@@ -31,7 +32,7 @@ pub(super) fn properties(sql: &str, is_marked_elsewhere: bool) -> ScriptProperti
     let is_one_query = is_marked_elsewhere
         || sql.starts_with("-- no-transaction")
         || has_marker("migrate:up transaction:false");
-    let is_separate = SEPARATE_STATEMENTS.into_iter().any(has_marker);
+    let is_separate = SEPARATE_STATEMENT_MARKERS.into_iter().any(has_marker);
     let tool_has_transaction = !is_separate && (!is_one_query || outline.statements.len() > 1);
     let in_transaction =
         !(is_one_query || is_separate || comments.contains(&"no-transaction") || has_commit(sql));

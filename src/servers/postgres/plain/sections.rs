@@ -6,17 +6,17 @@
 use super::lexer::{self, ScriptOutline};
 
 /// The up and down markers of dbmate, goose and sql-migrate. Options may follow them.
-const WITH_OPTIONS: [(&str, &str); 3] = [
+const MARKERS_WITH_OPTIONS: [(&str, &str); 3] = [
     ("migrate:up", "migrate:down"),
     ("+goose up", "+goose down"),
     ("+migrate up", "+migrate down"),
 ];
 
 /// The markers of node-pg-migrate.
-const IN_WORDS: (&str, &str) = ("up migration", "down migration");
+const NODE_PG_MIGRATE_MARKERS: (&str, &str) = ("up migration", "down migration");
 
 /// The only marker of tern.
-const DIVIDER: &str = "create above / drop below";
+const TERN_DIVIDER: &str = "create above / drop below";
 
 pub(super) struct UpSection {
     /// The lines of the down section are empty, so that the others keep their numbers.
@@ -37,7 +37,7 @@ pub(super) fn up_section(file: &[u8]) -> UpSection {
         sql: file.to_vec(),
         doubtful_marker: None,
     };
-    if !text.contains("down") && !text.contains(DIVIDER) {
+    if !text.contains("down") && !text.contains(TERN_DIVIDER) {
         return section;
     }
 
@@ -102,12 +102,12 @@ impl<'a> MigrationSource<'a> {
 
     fn marker(&self, index: usize) -> Option<SectionMarker> {
         let text = self.lines[index].comment?;
-        if text == DIVIDER {
+        if text == TERN_DIVIDER {
             return Some(SectionMarker::Down { is_certain: true });
         }
-        let (up, down) = WITH_OPTIONS
+        let (up, down) = MARKERS_WITH_OPTIONS
             .into_iter()
-            .chain([IN_WORDS])
+            .chain([NODE_PG_MIGRATE_MARKERS])
             .find(|(up, down)| text.starts_with(up) || text.starts_with(down))?;
         let is_up = |line: &SourceLine<'_>| line.comment.is_some_and(|text| text.starts_with(up));
         let first_up = self.lines.iter().position(is_up);
@@ -117,7 +117,7 @@ impl<'a> MigrationSource<'a> {
 
         let up_section = first_up.and_then(|first_up| self.lines.get(first_up..index));
         let follows_up_section = up_section.is_some_and(|it| it.iter().any(|line| line.is_code));
-        let is_in_words = (up, down) == IN_WORDS;
+        let is_in_words = (up, down) == NODE_PG_MIGRATE_MARKERS;
         let is_exact = is_exactly(text, down);
 
         let is_marker = if first_up.is_some() && !is_in_words {
