@@ -37,18 +37,18 @@ const RUN_TETHERED_SCRIPT: &str = r#"{ read _; kill -9 0; } <&2 &
 /// The arguments of the shell that precede the program.
 const SHELL_ARGUMENTS: [&str; 4] = ["-c", CLOSE_INHERITED_SCRIPT, "sh", RUN_TETHERED_SCRIPT];
 
-pub(super) fn spawn(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+pub(super) fn spawn_thread(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
     std::thread::Builder::new()
         .name("peer-servers".to_owned())
         .spawn(work)
         .map(drop)
 }
 
-pub(super) async fn unblocked<T: Send + 'static>(
+pub(super) async fn run_on_thread<T: Send + 'static>(
     work: impl FnOnce() -> Result<T> + Send + 'static,
 ) -> Result<T> {
     let (sender, result) = oneshot::channel();
-    spawn(move || drop(sender.send(work())))
+    spawn_thread(move || drop(sender.send(work())))
         .map_err(|error| ErrorKind::Other.io_error("cannot start a thread", error))?;
     result
         .await
@@ -67,23 +67,24 @@ impl Drop for ShutdownOnDrop {
 
 /// Returns a command for [`output`] that ends with this process, even after SIGKILL. Its standard
 /// error is a socket, and a subshell kills its process group when the other side closes.
-pub(super) fn tethered(program: impl AsRef<OsStr>) -> Command {
+pub(super) fn tethered_command(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new("/bin/sh");
     command.args(SHELL_ARGUMENTS).arg(program).process_group(0);
     command
 }
 
-/// Runs a [`tethered`] command to its end. Kills it after `limit`, or if the future is dropped.
+/// Runs a [`tethered_command`] command to its end. Kills it after `limit`, or if the future is
+/// dropped.
 pub(super) async fn output(command: Command, input: Vec<u8>, limit: Duration) -> Result<Output> {
     output_up_to(command, input, limit, usize::MAX).await
 }
 
-/// Like [`output`], but closes the standard output once it has more than `most_bytes`.
+/// Like [`output`], but closes the standard output once it has more than `max_bytes`.
 pub(super) async fn output_up_to(
     command: Command,
     input: Vec<u8>,
     limit: Duration,
-    most_bytes: usize,
+    max_bytes: usize,
 ) -> Result<Output> {
     let program = PathBuf::from(
         command
@@ -97,8 +98,10 @@ pub(super) async fn output_up_to(
     let stderr = read_all(ours).map_err(&failed)?;
     let theirs = ShutdownOnDrop(theirs);
 
-    unblocked(move || {
-        let output = in_background(move || run(command, input, theirs, &stderr, most_bytes));
+    run_on_thread(move || {
+        let output = in_background(move || {
+            run_and_collect_output(command, input, theirs, &stderr, max_bytes)
+        });
         let too_late = |_| {
             let why = format!("it did not finish within {limit:?}");
             Err(io::Error::new(io::ErrorKind::TimedOut, why))
@@ -118,7 +121,7 @@ pub(super) fn in_background<T: Send + 'static>(
 ) -> io::Result<ThreadResult<T>> {
     let (sender, result) = mpsc::channel();
     // The send fails if the caller has stopped waiting.
-    spawn(move || drop(sender.send(work())))?;
+    spawn_thread(move || drop(sender.send(work())))?;
     Ok(result)
 }
 
@@ -133,7 +136,7 @@ pub(super) fn read_all(mut stream: UnixStream) -> io::Result<ThreadResult<Vec<u8
 fn read_until_exit(
     mut pipe: PipeReader,
     exit: &UnixStream,
-    most_bytes: usize,
+    max_bytes: usize,
 ) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let mut buffer = [0; 8 << 10];
@@ -143,7 +146,7 @@ fn read_until_exit(
             PollFd::new(&pipe, PollFlags::IN),
         ];
         rustix::io::retry_on_intr(|| poll(&mut events, None))?;
-        if bytes.len() > most_bytes || rustix::io::ioctl_fionread(&pipe)? == 0 {
+        if bytes.len() > max_bytes || rustix::io::ioctl_fionread(&pipe)? == 0 {
             return Ok(bytes);
         }
         let length = pipe.read(&mut buffer)?;
@@ -152,23 +155,23 @@ fn read_until_exit(
 }
 
 /// Runs the command, and collects what it has written before its exit.
-fn run(
+fn run_and_collect_output(
     mut command: Command,
     input: Vec<u8>,
     their_stderr: ShutdownOnDrop,
     stderr: &ThreadResult<Vec<u8>>,
-    most_bytes: usize,
+    max_bytes: usize,
 ) -> io::Result<Output> {
     let (stdin, their_stdin) = UnixStream::pair()?;
     let _ends_writer = ShutdownOnDrop(stdin.try_clone()?);
     // If the command stops reading, its exit status tells why.
-    spawn(move || drop(ShutdownOnDrop(stdin).0.write_all(&input)))?;
+    spawn_thread(move || drop(ShutdownOnDrop(stdin).0.write_all(&input)))?;
 
     // Unlike a socket, a pipe can be opened as `/dev/stdout`.
     let (stdout, their_stdout) = io::pipe()?;
     let (exit, running) = UnixStream::pair()?;
     let running = ShutdownOnDrop(running);
-    let stdout = in_background(move || read_until_exit(stdout, &exit, most_bytes))?;
+    let stdout = in_background(move || read_until_exit(stdout, &exit, max_bytes))?;
 
     let mut child = command
         .stdin(OwnedFd::from(their_stdin))
@@ -193,7 +196,7 @@ mod tests {
     #[test]
     fn input_and_output_may_exceed_a_pipe() {
         let ran = crate::block_on(output(
-            tethered("cat"),
+            tethered_command("cat"),
             vec![7; 1 << 20],
             Duration::from_secs(60),
         ));
@@ -203,7 +206,7 @@ mod tests {
     #[test]
     fn a_copy_of_the_output_does_not_delay_the_result() {
         // The background job keeps both output streams until the tether ends.
-        let mut shell = tethered("sh");
+        let mut shell = tethered_command("sh");
         shell.args(["-c", "cat <&2 & echo done >/dev/stdout"]);
         let ran = crate::block_on(output(shell, Vec::new(), Duration::from_secs(60)));
         assert_eq!(ran.unwrap().stdout, b"done\n");
@@ -223,7 +226,7 @@ mod tests {
 
     #[test]
     fn a_command_ends_at_its_deadline() {
-        let mut sleep = tethered("sleep");
+        let mut sleep = tethered_command("sleep");
         sleep.arg("1000");
         let error =
             crate::block_on(output(sleep, Vec::new(), Duration::from_millis(1))).unwrap_err();

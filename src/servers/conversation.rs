@@ -12,7 +12,7 @@ use super::blocking::{self, ShutdownOnDrop, ThreadResult};
 /// How long a command may take to exit at the end of its input. It is then killed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A running [tethered](blocking::tethered) command. Dropping it ends the command.
+/// A running [tethered](blocking::tethered_command) command. Dropping it ends the command.
 pub(super) struct InteractiveCommand {
     /// A thread writes the input, because the command may wait until its output is read.
     input: Option<Sender<Vec<u8>>>,
@@ -47,7 +47,7 @@ impl InteractiveCommand {
         })?;
 
         let (input, inputs) = mpsc::channel::<Vec<u8>>();
-        blocking::spawn(move || {
+        blocking::spawn_thread(move || {
             let mut stdin = ShutdownOnDrop(stdin);
             for bytes in inputs {
                 // If the command stops reading, its exit status tells why.
@@ -100,7 +100,7 @@ mod tests {
     #[test]
     fn answers_stay_apart_until_the_exit() {
         let limit = Duration::from_secs(60);
-        let mut shell = InteractiveCommand::start(blocking::tethered("sh"), limit).unwrap();
+        let mut shell = InteractiveCommand::start(blocking::tethered_command("sh"), limit).unwrap();
         let mut ask = |script: &str| {
             let input = format!("{script}echo end\n");
             shell.ask(input.into(), "end").unwrap()

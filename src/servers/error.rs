@@ -98,12 +98,12 @@ impl Error {
     }
 
     /// Adds a first line. Later callers of a failed shared function see only that line.
-    pub(super) fn below(mut self, headline: impl fmt::Display) -> Self {
+    pub(super) fn with_headline(mut self, headline: impl fmt::Display) -> Self {
         self.text = format!("{headline}\n{}", self.text);
         self
     }
 
-    pub(super) fn help(mut self, help: &str) -> Self {
+    pub(super) fn with_help(mut self, help: &str) -> Self {
         self.text += &format!("\nhelp: {help}");
         self
     }

@@ -33,7 +33,7 @@ impl fmt::Debug for OptionEdits {
 
 /// Starts a server in a directory of its own. `options` receives the server's address if it joins a
 /// test network.
-pub(super) async fn launch(
+pub(super) async fn launch_server(
     name: &str,
     port: u16,
     edits: &OptionEdits,

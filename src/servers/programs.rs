@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::blocking;
 use super::error::{ErrorKind, Result};
-use super::versions::{Versions, major};
+use super::versions::{Versions, parse_major_version};
 
 /// The directories that are searched for every product, after its own.
 const COMMON_DIRECTORIES: &[&str] = &[
@@ -37,7 +37,7 @@ pub(super) struct ServerProduct {
     pub(super) name: &'static str,
     /// The variable that replaces the search by one directory.
     pub(super) bin_variable: &'static str,
-    /// Patterns for [`expand`].
+    /// Patterns for [`expand_pattern`].
     pub(super) places: &'static [&'static str],
     /// Returns a way to run the program that a shim selects in a package's directory.
     pub(super) resolve_shim: fn(shim: &Path, package: &Path) -> Option<ProgramWithArgs>,
@@ -70,7 +70,7 @@ pub(super) struct ChosenProgram {
 /// also works on another machine, and otherwise its quoted path.
 pub(super) fn shell_command(program: &Path) -> String {
     let name = program.file_name().unwrap_or_default();
-    let path = variable("PATH").unwrap_or_default();
+    let path = path_in_variable("PATH").unwrap_or_default();
     if std::env::split_paths(&path).any(|directory| directory.join(name).is_file()) {
         return name.to_string_lossy().into_owned();
     }
@@ -79,9 +79,9 @@ pub(super) fn shell_command(program: &Path) -> String {
 
 impl ServerProduct {
     /// The programs with one of these names, best first.
-    pub(super) fn programs(&self, names: &[&str]) -> Vec<PathBuf> {
+    pub(super) fn find_programs(&self, names: &[&str]) -> Vec<PathBuf> {
         let mut found = Vec::new();
-        for directory in self.directories() {
+        for directory in self.search_directories() {
             let Ok(directory) = directory.canonicalize() else {
                 continue;
             };
@@ -94,18 +94,18 @@ impl ServerProduct {
         found
     }
 
-    fn directories(&self) -> Vec<PathBuf> {
-        if let Some(chosen) = variable(self.bin_variable) {
+    fn search_directories(&self) -> Vec<PathBuf> {
+        if let Some(chosen) = path_in_variable(self.bin_variable) {
             return vec![chosen];
         }
-        let path = variable("PATH").unwrap_or_default();
+        let path = path_in_variable("PATH").unwrap_or_default();
         let mut all: Vec<PathBuf> = std::env::split_paths(&path).collect();
         for pattern in self.places.iter().chain(COMMON_DIRECTORIES) {
-            all.extend(expand(pattern));
+            all.extend(expand_pattern(pattern));
         }
         for root in CONDA_PREFIXES {
-            all.extend(expand(&format!("{root}/bin")));
-            all.extend(expand(&format!("{root}/envs/*/bin")));
+            all.extend(expand_pattern(&format!("{root}/bin")));
+            all.extend(expand_pattern(&format!("{root}/envs/*/bin")));
         }
         all
     }
@@ -120,7 +120,7 @@ impl ServerProduct {
     ) -> Result<ChosenProgram> {
         let mut others = String::new();
         for program in &programs {
-            match self.examine(program, versions, &programs, package) {
+            match self.check_program(program, versions, &programs, package) {
                 Ok(chosen) => return Ok(chosen),
                 Err(problem) => others += &format!("\n`{}` {problem}", program.display()),
             }
@@ -129,7 +129,7 @@ impl ServerProduct {
         let Self {
             name, bin_variable, ..
         } = self;
-        let place = match variable(bin_variable) {
+        let place = match path_in_variable(bin_variable) {
             Some(chosen) => format!("`{}`, which `{bin_variable}` names", chosen.display()),
             None => "`PATH` or the usual places".to_owned(),
         };
@@ -141,7 +141,7 @@ impl ServerProduct {
     }
 
     /// Accepts `program`, or says what is wrong with it.
-    fn examine(
+    fn check_program(
         &self,
         program: &Path,
         versions: Versions,
@@ -150,13 +150,13 @@ impl ServerProduct {
     ) -> Result<ChosenProgram, String> {
         let full_version =
             version_in(package, program).map_err(|error| format!("does not work: {error}"))?;
-        let major = major(&full_version).ok_or("prints no version")?;
+        let major = parse_major_version(&full_version).ok_or("prints no version")?;
         if !versions.contains(major) {
             return Err(format!("has version {major}"));
         }
 
         let program = self
-            .independent(program, &full_version, others, package)
+            .independent_of_directory(program, &full_version, others, package)
             .ok_or("is a shim, and the program behind it was not found")?;
         Ok(ChosenProgram {
             program,
@@ -166,7 +166,7 @@ impl ServerProduct {
     }
 
     /// Returns a program that has the same `version` everywhere as `program` has in `package`.
-    fn independent(
+    fn independent_of_directory(
         &self,
         program: &Path,
         version: &str,
@@ -176,7 +176,10 @@ impl ServerProduct {
         let has_version =
             |path: &Path| version_in(Path::new("/"), path).is_ok_and(|text| text == version);
         // No shim is in the usual places, and each start of a server takes a while.
-        let mut usual_places = self.places.iter().flat_map(|pattern| expand(pattern));
+        let mut usual_places = self
+            .places
+            .iter()
+            .flat_map(|pattern| expand_pattern(pattern));
         if usual_places.any(|place| program.starts_with(place)) || has_version(program) {
             return Some(program.to_owned().into());
         }
@@ -190,7 +193,7 @@ impl ServerProduct {
 /// Returns the directory of the tested package, or else one that this user can enter. Shared
 /// functions take it as an argument, because each package of a run may select another version.
 pub(super) fn package_directory() -> PathBuf {
-    variable("CARGO_MANIFEST_DIR")
+    path_in_variable("CARGO_MANIFEST_DIR")
         .into_iter()
         .chain(std::env::current_dir())
         .find(|directory| directory.to_str().is_some() && directory.join(".").is_dir())
@@ -198,17 +201,21 @@ pub(super) fn package_directory() -> PathBuf {
 }
 
 pub(super) fn version_in(directory: &Path, program: &Path) -> Result<String> {
-    ask_in(directory, blocking::tethered(program), "--version")
+    output_in_directory(directory, blocking::tethered_command(program), "--version")
 }
 
 /// Returns the output of a tethered command with one more argument. It blocks, so only shared
 /// functions call it.
-pub(super) fn ask(command: Command, argument: &str) -> Result<String> {
-    ask_in(Path::new("/"), command, argument)
+pub(super) fn output_of(command: Command, argument: &str) -> Result<String> {
+    output_in_directory(Path::new("/"), command, argument)
 }
 
-/// Like [`ask`], with a working directory.
-pub(super) fn ask_in(directory: &Path, mut command: Command, argument: &str) -> Result<String> {
+/// Like [`output_of`], with a working directory.
+pub(super) fn output_in_directory(
+    directory: &Path,
+    mut command: Command,
+    argument: &str,
+) -> Result<String> {
     command
         .arg(argument)
         .current_dir(directory)
@@ -232,27 +239,27 @@ pub(super) fn ask_in(directory: &Path, mut command: Command, argument: &str) -> 
 pub(super) fn system_tool(name: &str) -> Command {
     let mut path = std::env::var_os("PATH").unwrap_or_default();
     path.push(":/usr/bin:/bin");
-    let mut command = blocking::tethered(name);
+    let mut command = blocking::tethered_command(name);
     command.env("PATH", path);
     command
 }
 
 /// Returns the path in a variable, unless it is empty.
-pub(super) fn variable(name: &str) -> Option<PathBuf> {
+pub(super) fn path_in_variable(name: &str) -> Option<PathBuf> {
     std::env::var_os(name)
         .filter(|value| !value.is_empty())
         .map(PathBuf::from)
 }
 
 /// Expands a leading `$VARIABLE`, and a `*` at the end of a component. Higher versions come first.
-fn expand(pattern: &str) -> Vec<PathBuf> {
+fn expand_pattern(pattern: &str) -> Vec<PathBuf> {
     let mut paths = vec![PathBuf::from("/")];
     for part in pattern.split('/') {
         paths = match (part.strip_prefix('$'), part.strip_suffix('*')) {
-            (Some(name), _) => Vec::from_iter(variable(name)),
+            (Some(name), _) => Vec::from_iter(path_in_variable(name)),
             (_, Some(prefix)) => paths
                 .iter()
-                .flat_map(|path| entries(path, prefix))
+                .flat_map(|path| entries_with_prefix(path, prefix))
                 .collect(),
             _ => paths.iter().map(|path| path.join(part)).collect(),
         };
@@ -260,11 +267,11 @@ fn expand(pattern: &str) -> Vec<PathBuf> {
     paths
 }
 
-fn entries(directory: &Path, prefix: &str) -> Vec<PathBuf> {
+fn entries_with_prefix(directory: &Path, prefix: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in directory.read_dir().into_iter().flatten().flatten() {
         if let Some(rest) = entry.file_name().to_string_lossy().strip_prefix(prefix) {
-            found.push((Reverse(major(rest)), entry.path()));
+            found.push((Reverse(parse_major_version(rest)), entry.path()));
         }
     }
     found.sort();
@@ -283,7 +290,10 @@ mod tests {
         }
         let expected =
             ["pgsql-17/bin", "pgsql-12/bin", "pgsql-9.6/bin"].map(|path| root.join(path));
-        assert_eq!(expand(&format!("{}/pgsql-*/bin", root.display())), expected);
-        assert!(expand("$A_VARIABLE_THAT_IS_NOT_SET/bin").is_empty());
+        assert_eq!(
+            expand_pattern(&format!("{}/pgsql-*/bin", root.display())),
+            expected
+        );
+        assert!(expand_pattern("$A_VARIABLE_THAT_IS_NOT_SET/bin").is_empty());
     }
 }

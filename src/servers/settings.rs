@@ -50,10 +50,10 @@ impl ServerSettings {
         })
     }
 
-    /// Fails if `objection` returns a reason for a name and its value.
-    pub(super) fn check(&self, objection: fn(&str, &str) -> Option<&'static str>) -> Result {
+    /// Fails if `reason_to_refuse` returns a reason for a name and its value.
+    pub(super) fn check(&self, reason_to_refuse: fn(&str, &str) -> Option<&'static str>) -> Result {
         for (name, value) in &self.0 {
-            if let Some(reason) = objection(name, &value.to_ascii_lowercase()) {
+            if let Some(reason) = reason_to_refuse(name, &value.to_ascii_lowercase()) {
                 return Err(ErrorKind::InvalidInput
                     .error(format!("the setting `{name}` is refused: {reason}")));
             }

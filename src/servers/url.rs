@@ -1,4 +1,4 @@
-//! The URL of a database. Only [`DatabaseUrl::complete`] shows its password.
+//! The URL of a database. Only [`DatabaseUrl::to_string_with_password`] shows its password.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -109,7 +109,7 @@ impl DatabaseUrl {
             );
             ErrorKind::InvalidInput
                 .error(format!("cannot use `{name}`: {problem}"))
-                .help(&format!("write a URL such as `{example}`"))
+                .with_help(&format!("write a URL such as `{example}`"))
         })?;
         // The name of the user stays visible.
         if url.password != url.user {
@@ -165,11 +165,11 @@ impl DatabaseUrl {
         };
         Ok(Self {
             scheme: scheme.to_owned(),
-            user: decode(user)?,
-            password: decode(password)?,
-            host: decode(host.trim_matches(['[', ']']))?,
+            user: percent_decode(user)?,
+            password: percent_decode(password)?,
+            host: percent_decode(host.trim_matches(['[', ']']))?,
             port,
-            database: decode(database)?,
+            database: percent_decode(database)?,
             query: others,
         })
     }
@@ -193,8 +193,10 @@ impl DatabaseUrl {
             .query
             .extract_if(.., |pair| pair.starts_with("options="))
             .last();
-        let options = own_options.unwrap_or_else(|| format!("options={}", encode(default_options)));
-        url.query.push(options + &encode(&format!(" -c {setting}")));
+        let options =
+            own_options.unwrap_or_else(|| format!("options={}", percent_encode(default_options)));
+        url.query
+            .push(options + &percent_encode(&format!(" -c {setting}")));
         url
     }
 
@@ -219,7 +221,7 @@ impl DatabaseUrl {
                 "connect_timeout" => "CONNECT_TIMEOUT".to_owned(),
                 _ => parameter.replace('_', "").to_ascii_uppercase(),
             };
-            Some((format!("PG{name}"), decode(value).ok()?))
+            Some((format!("PG{name}"), percent_decode(value).ok()?))
         };
         self.for_libpq()
             .query
@@ -228,26 +230,26 @@ impl DatabaseUrl {
             .collect()
     }
 
-    pub(super) fn complete(&self) -> String {
-        self.text(&self.password)
+    pub(super) fn to_string_with_password(&self) -> String {
+        self.format_with_password(&self.password)
     }
 
-    fn text(&self, password: &str) -> String {
-        let login = match (encode(&self.user).as_str(), password) {
+    fn format_with_password(&self, password: &str) -> String {
+        let login = match (percent_encode(&self.user).as_str(), password) {
             ("", "") => String::new(),
             (user, "") => format!("{user}@"),
-            (user, password) => format!("{user}:{}@", encode(password)),
+            (user, password) => format!("{user}:{}@", percent_encode(password)),
         };
         let mut address = if self.host.contains(':') {
             format!("[{}]", self.host)
         } else {
-            encode(&self.host)
+            percent_encode(&self.host)
         };
         if let Some(port) = self.port {
             address += &format!(":{port}");
         }
 
-        let database = encode(&self.database);
+        let database = percent_encode(&self.database);
         let mut text = format!("{}://{login}{address}/{database}", self.scheme);
         if !self.query.is_empty() {
             text += &format!("?{}", self.query.join("&"));
@@ -258,7 +260,7 @@ impl DatabaseUrl {
 
 impl fmt::Display for DatabaseUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text(""))
+        f.write_str(&self.format_with_password(""))
     }
 }
 
@@ -284,20 +286,20 @@ fn libpq_parameter(pair: &str) -> Option<String> {
 
     let value = if LIBPQ_PATH_PARAMETERS.contains(&name.as_str()) && value != "system" {
         // The sessions of the run may have another working directory.
-        let path = decode(value).unwrap_or_else(|_| value.to_owned());
+        let path = percent_decode(value).unwrap_or_else(|_| value.to_owned());
         let path = std::path::absolute(path).unwrap_or_default();
-        encode(&path.to_string_lossy())
+        percent_encode(&path.to_string_lossy())
     } else {
         value.replace('=', "%3D").replace('+', "%20")
     };
     Some(format!("{name}={value}"))
 }
 
-fn encode(text: &str) -> String {
+fn percent_encode(text: &str) -> String {
     utf8_percent_encode(text, PERCENT_ENCODED_CHARACTERS).to_string()
 }
 
-fn decode(text: &str) -> Result<String, UrlProblem> {
+fn percent_decode(text: &str) -> Result<String, UrlProblem> {
     let decoded = percent_decode_str(text)
         .decode_utf8()
         .map_err(|_| MALFORMED_URL)?;
@@ -315,7 +317,7 @@ mod tests {
     #[test]
     fn libpq_gets_only_what_it_knows() {
         let given = "postgres:///dev?schema=a&ssl-mode=require&options=-c%20a=b&sslrootcert=ca.pem";
-        let file = encode(
+        let file = percent_encode(
             std::env::current_dir()
                 .unwrap()
                 .join("ca.pem")
@@ -366,7 +368,7 @@ mod tests {
             let url = DatabaseUrl::parse(given, &["db"])
                 .unwrap()
                 .with_database("new");
-            assert_eq!(url.complete(), expected);
+            assert_eq!(url.to_string_with_password(), expected);
             assert!(!url.to_string().contains("secret"), "{url}");
         }
     }

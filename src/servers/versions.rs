@@ -45,7 +45,7 @@ impl Versions {
 }
 
 /// The first number in a text such as `postgres (PostgreSQL) 18beta1` or `Redis server v=7.0.15`.
-pub(super) fn major(text: &str) -> Option<u32> {
+pub(super) fn parse_major_version(text: &str) -> Option<u32> {
     text.split(|c: char| !c.is_ascii_digit())
         .find_map(|digits| digits.parse().ok())
 }
@@ -130,6 +130,6 @@ mod tests {
             "Valkey server v=8.1.0 bits=64",
             "none",
         ];
-        assert_eq!(texts.map(major), [Some(18), Some(8), None]);
+        assert_eq!(texts.map(parse_major_version), [Some(18), Some(8), None]);
     }
 }

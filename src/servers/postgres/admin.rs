@@ -58,15 +58,15 @@ impl ServerAdmin {
     /// Runs a script that leaves its session unchanged, and returns the rows.
     pub(super) async fn sql(&self, script: String) -> Result<String> {
         let admin = self.clone();
-        blocking::unblocked(move || admin.blocking_sql(&script, psql::SCRIPT_TIMEOUT)).await
+        blocking::run_on_thread(move || admin.blocking_sql(&script, psql::SCRIPT_TIMEOUT)).await
     }
 
     pub(super) fn blocking_sql(&self, script: &str, limit: Duration) -> Result<String> {
         // A node with another user, for example, cannot reach the socket.
         let Some(stream) = self.connect() else {
-            return crate::block_on(psql::run(self.psql.command(), script.into(), limit));
+            return crate::block_on(psql::run_script(self.psql.command(), script.into(), limit));
         };
-        exchange::ask(&stream, script, Some(limit))
+        exchange::send_request(&stream, script, Some(limit))
             .map_err(|error| ErrorKind::Connection.io_error("`psql` did not answer", error))?
     }
 
@@ -78,14 +78,14 @@ impl ServerAdmin {
             Ok(())
         };
         // Without a thread, only the note is lost.
-        let _ = blocking::unblocked(print).await;
+        let _ = blocking::run_on_thread(print).await;
     }
 
     /// Prints a note, unless the run has printed it before. It goes to the runner's standard error,
     /// because nextest hides the output of a test that passes.
     pub(super) fn print_once(&self, note: &str, limit: Duration) {
         let request = format!("{NOTE_PREFIX}{note}");
-        let send = |stream| exchange::ask(&stream, &request, Some(limit)).ok();
+        let send = |stream| exchange::send_request(&stream, &request, Some(limit)).ok();
         if self.connect().and_then(send).is_none() {
             print_note_once(note);
         }
@@ -107,7 +107,7 @@ impl SessionPool {
         for _ in 0..MAX_SESSIONS {
             let pool = Arc::clone(&pool);
             let listener = listener.try_clone()?;
-            blocking::spawn(move || {
+            blocking::spawn_thread(move || {
                 for stream in listener.incoming().flatten() {
                     // After an error, the test has ended.
                     let _ = pool.answer(&stream);
@@ -118,12 +118,12 @@ impl SessionPool {
     }
 
     fn answer(&self, stream: &UnixStream) -> io::Result<()> {
-        let request = exchange::receive(stream)?;
+        let request = exchange::receive_message(stream)?;
         if let Some(note) = request.strip_prefix(NOTE_PREFIX) {
             print_note_once(note);
-            return exchange::reply(stream, Ok(String::new()));
+            return exchange::send_reply(stream, Ok(String::new()));
         }
-        exchange::reply(stream, self.run(&request))
+        exchange::send_reply(stream, self.run(&request))
     }
 
     fn run(&self, script: &str) -> Result<String> {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use super::database::Database;
 use super::installation::find_postgres;
 use super::locale::Locale;
-use super::process::{ServerConfig, objection, postgres_server};
+use super::process::{ServerConfig, postgres_server, reason_to_refuse_setting};
 use super::server::Server;
 use super::step_list::{StepList, resolve_paths};
 use super::steps::{SetupStep, StepAction};
@@ -358,10 +358,11 @@ impl Postgres {
             ));
         }
         let steps = self.steps()?;
-        if existing::url()?.is_none() {
+        if existing::configured_url()?.is_none() {
             let config = self.config().await?;
             let server = postgres_server(config).await.with_kind(ErrorKind::Start)?;
-            return templates::database(server, Locale::Default, self.owner, steps).await;
+            return templates::create_test_database(server, Locale::Default, self.owner, steps)
+                .await;
         }
 
         let options = [
@@ -373,7 +374,7 @@ impl Postgres {
         let version = server.psql.version;
         self.versions.check(existing::URL_VARIABLE, version)?;
         let locale = Locale::parse(self.locale.as_deref(), version)?;
-        templates::database(server, locale, self.owner, steps).await
+        templates::create_test_database(server, locale, self.owner, steps).await
     }
 
     /// Starts a server for the calling test alone, even if `PEER_POSTGRES_URL` is set. Its database
@@ -403,7 +404,7 @@ impl Postgres {
     }
 
     async fn config(&self) -> Result<ServerConfig, Error> {
-        self.settings.check(objection)?;
+        self.settings.check(reason_to_refuse_setting)?;
         // A link keeps its own name in the data directory.
         let names = self
             .files

@@ -18,7 +18,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::process::geteuid;
 
 use crate::servers::blocking;
-use crate::servers::programs::{system_tool, variable};
+use crate::servers::programs::{path_in_variable, system_tool};
 
 const DATA_DIRECTORY: &str = "data";
 const PASSWORD_FILE: &str = "password";
@@ -51,9 +51,9 @@ impl Drop for EntryLock {
 impl CacheEntry {
     /// Returns `None` if this user has no private directory for the cache.
     pub(super) fn open(key: u64) -> Option<Self> {
-        let caches = variable("XDG_CACHE_HOME")
+        let caches = path_in_variable("XDG_CACHE_HOME")
             .filter(|path| path.is_absolute())
-            .or_else(|| Some(variable("HOME")?.join(".cache")))?;
+            .or_else(|| Some(path_in_variable("HOME")?.join(".cache")))?;
         Self::open_in(&caches.join("peer-initdb"), key)
     }
 
@@ -65,7 +65,7 @@ impl CacheEntry {
         if geteuid().is_root() && !is_own(&nearest) {
             return None;
         }
-        create_private(cache).ok()?;
+        create_private_directory(cache).ok()?;
 
         let found = cache.metadata().ok()?;
         let path = std::path::absolute(cache.join(format!("{key:016x}"))).ok()?;
@@ -104,11 +104,11 @@ impl CacheEntry {
             return Err(io::Error::other(text));
         }
 
-        remove(&self.path)?;
+        remove_if_present(&self.path)?;
         let written = self.write(data, password);
         if written.is_err() {
             // The disk may be full.
-            remove(&self.path)?;
+            remove_if_present(&self.path)?;
         }
         self.remove_unused_neighbours();
         written
@@ -132,7 +132,8 @@ impl CacheEntry {
         let Ok(manifest) = fs::read_to_string(self.path.join(MANIFEST_FILE)) else {
             return false;
         };
-        self.describe().is_ok_and(|actual| actual == manifest)
+        self.compute_manifest()
+            .is_ok_and(|actual| actual == manifest)
     }
 
     /// Whether the entry's directory has anything that the manifest does not cover.
@@ -148,15 +149,15 @@ impl CacheEntry {
     }
 
     fn write(&self, data: &Path, password: &str) -> io::Result<()> {
-        create_private(&self.path)?;
+        create_private_directory(&self.path)?;
         copy_directory(data, &self.data_directory())?;
         fs::write(self.path.join(PASSWORD_FILE), password)?;
         fs::set_permissions(self.path.join(PASSWORD_FILE), Permissions::from_mode(0o600))?;
-        fs::write(self.path.join(MANIFEST_FILE), self.describe()?)
+        fs::write(self.path.join(MANIFEST_FILE), self.compute_manifest()?)
     }
 
     /// Returns the manifest of the files as they are now.
-    fn describe(&self) -> io::Result<String> {
+    fn compute_manifest(&self) -> io::Result<String> {
         let mut find = system_tool("find");
         find.args([DATA_DIRECTORY, PASSWORD_FILE])
             .args(FIND_ARGUMENTS.split(' '));
@@ -230,7 +231,7 @@ fn is_entry_name(name: &OsStr) -> bool {
     name.len() == 16 && name.as_encoded_bytes().iter().all(is_digit)
 }
 
-fn create_private(directory: &Path) -> io::Result<()> {
+fn create_private_directory(directory: &Path) -> io::Result<()> {
     DirBuilder::new()
         .recursive(true)
         .mode(0o700)
@@ -238,7 +239,7 @@ fn create_private(directory: &Path) -> io::Result<()> {
 }
 
 fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
-    create_private(to)?;
+    create_private_directory(to)?;
     // A new directory may inherit the setgid bit.
     fs::set_permissions(to, Permissions::from_mode(0o700))?;
     for entry in from.read_dir()? {
@@ -258,7 +259,7 @@ fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn remove(path: &Path) -> io::Result<()> {
+fn remove_if_present(path: &Path) -> io::Result<()> {
     match path.symlink_metadata() {
         Ok(found) if found.is_dir() => fs::remove_dir_all(path),
         Ok(_) => fs::remove_file(path),
@@ -270,10 +271,10 @@ fn remove(path: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    fn stored(key: u64, password: &str) -> CacheEntry {
+    fn stored_entry(key: u64, password: &str) -> CacheEntry {
         let root = crate::priv_dir().unwrap();
         let source = root.join("source");
-        create_private(&source.join("empty")).unwrap();
+        create_private_directory(&source.join("empty")).unwrap();
         fs::write(source.join("file"), "right").unwrap();
 
         let entry = CacheEntry::open_in(&root.join("cache"), key).unwrap();
@@ -296,33 +297,33 @@ mod tests {
             |entry| fs::remove_file(entry.join("data/file")),
             |entry| fs::remove_dir(entry.join("data/empty")),
             |entry| fs::set_permissions(entry.join(DATA_DIRECTORY), Permissions::from_mode(0o755)),
-            |entry| remove(entry).and_then(|()| fs::write(entry, "")),
+            |entry| remove_if_present(entry).and_then(|()| fs::write(entry, "")),
         ];
         for (key, damage) in (0..).zip(damages) {
-            let entry = stored(key, "first");
-            assert_eq!(stored(key, "second").load().unwrap(), "first");
+            let entry = stored_entry(key, "first");
+            assert_eq!(stored_entry(key, "second").load().unwrap(), "first");
 
             damage(&entry.path).unwrap();
             assert_eq!(entry.load(), None, "damage {key}");
-            assert_eq!(stored(key, "third").load().unwrap(), "third");
+            assert_eq!(stored_entry(key, "third").load().unwrap(), "third");
         }
     }
 
     #[test]
     fn only_unused_entries_are_removed() {
-        let [unused, used] = [1, 2].map(|key| stored(key, ""));
+        let [unused, used] = [1, 2].map(|key| stored_entry(key, ""));
         for entry in [&unused, &used] {
             make_old(&entry.path);
         }
         used.load().unwrap();
 
-        stored(3, "");
+        stored_entry(3, "");
         assert!(used.path.exists() && !unused.path.exists());
     }
 
     #[test]
     fn old_directories_that_only_look_like_entries_stay() {
-        let [unused, renamed, with_notes, changed] = [1, 2, 3, 4].map(|key| stored(key, ""));
+        let [unused, renamed, with_notes, changed] = [1, 2, 3, 4].map(|key| stored_entry(key, ""));
         let cache = unused.path.with_file_name("");
         fs::rename(&renamed.path, cache.join("backup")).unwrap();
         fs::write(with_notes.path.join("notes"), "mine").unwrap();
@@ -346,7 +347,7 @@ mod tests {
             make_old(path);
         }
 
-        stored(5, "");
+        stored_entry(5, "");
         assert!(!unused.path.exists() && !unused.lock_path().exists());
         for path in bystanders {
             assert!(path.exists(), "{} is gone", path.display());
@@ -355,7 +356,7 @@ mod tests {
 
     #[test]
     fn a_damaged_entry_with_other_files_is_not_replaced() {
-        let entry = stored(1, "");
+        let entry = stored_entry(1, "");
         fs::write(entry.path.join(MANIFEST_FILE), "").unwrap();
         fs::write(entry.path.join("notes"), "mine").unwrap();
 
@@ -366,7 +367,7 @@ mod tests {
 
     #[test]
     fn a_directory_that_others_can_write_is_no_cache() {
-        let cache = stored(1, "").path.with_file_name("");
+        let cache = stored_entry(1, "").path.with_file_name("");
         fs::set_permissions(&cache, Permissions::from_mode(0o777)).unwrap();
         assert!(CacheEntry::open_in(&cache, 1).is_none());
     }

@@ -102,7 +102,7 @@ impl Database {
             crate::comment(format!("database: {}", database.name));
         }
         crate::claim_output(database.name());
-        dump::on_failure(
+        dump::register_dump(
             psql,
             &database.name,
             database.source.lacks_versions,
@@ -123,7 +123,7 @@ impl Database {
     }
 
     fn new(server: &ServerAdmin, source: DatabaseSource, is_template: bool) -> Self {
-        let name = name::of_test(&crate::test_name());
+        let name = name::database_name_for_test(&crate::test_name());
         let logins = DatabaseLogins {
             superuser: server.psql.with_database(&name),
             owner: source.owner.clone(),
@@ -133,7 +133,7 @@ impl Database {
             server: server.clone(),
             source,
             name,
-            url: login.url.complete(),
+            url: login.url.to_string_with_password(),
             login,
             server_before_schema: Arc::default(),
             hold: HandleCount::default(),
@@ -168,7 +168,8 @@ impl Database {
         }
 
         let created = self.server.sql(script).await.with_kind(ErrorKind::Database);
-        created.map_err(|it| it.below(format!("cannot create a database on {}", psql.url)))?;
+        created
+            .map_err(|it| it.with_headline(format!("cannot create a database on {}", psql.url)))?;
         Ok(gate)
     }
 
@@ -245,8 +246,10 @@ impl Database {
         if let Ok(table) = self.server.blocking_sql(&query, DROP_TIMEOUT)
             && !table.is_empty()
         {
-            self.server
-                .print_once(&version_table::migrated_again(&table), DROP_TIMEOUT);
+            self.server.print_once(
+                &version_table::repeated_migration_note(&table),
+                DROP_TIMEOUT,
+            );
         }
     }
 
@@ -274,7 +277,7 @@ impl Database {
         } = self;
         let script = format!(
             "{} DROP DATABASE IF EXISTS {name};",
-            statements::close(&name)
+            statements::forbid_connections(&name)
         );
         let dropped = hold
             .release()
@@ -282,7 +285,7 @@ impl Database {
         if let Err(error) = dropped
             && server.psql.is_existing
         {
-            print_note(error.below(format!(
+            print_note(error.with_headline(format!(
                 "the database `{name}` stays on {}",
                 server.psql.url
             )));
@@ -313,7 +316,7 @@ impl Database {
     pub fn as_superuser(&self) -> Self {
         let login = self.logins().seeing_all_rows();
         Self {
-            url: login.url.complete(),
+            url: login.url.to_string_with_password(),
             login,
             ..self.clone()
         }
@@ -364,9 +367,10 @@ impl Database {
     pub async fn sql(&self, text: impl AsRef<str>) -> Result<String, Error> {
         match self.login.sql(text.as_ref()).await {
             Err(error)
-                if self.source.lacks_versions && version_table::is_missing(&error.to_string()) =>
+                if self.source.lacks_versions
+                    && version_table::is_missing_table_error(&error.to_string()) =>
             {
-                Err(error.help(version_table::VERSION_TABLE_HELP))
+                Err(error.with_help(version_table::VERSION_TABLE_HELP))
             }
             result => result,
         }
@@ -415,9 +419,11 @@ impl Database {
         is_template.store(true, Ordering::Relaxed);
 
         // A migration may have replaced the mark.
-        let script = self.mark_statement(false) + &statements::close(&self.name);
+        let script = self.mark_statement(false) + &statements::forbid_connections(&self.name);
         let closed = self.server.sql(script).await.with_kind(ErrorKind::Database);
-        closed.map_err(|it| it.below(format!("cannot turn `{}` into a template", self.name)))?;
+        closed.map_err(|it| {
+            it.with_headline(format!("cannot turn `{}` into a template", self.name))
+        })?;
         Ok(Template {
             database: self,
             lacks_versions: false,

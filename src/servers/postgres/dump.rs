@@ -17,7 +17,7 @@ const DUMP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Dumps `database` if the calling test fails. The report's command loads it into a new database,
 /// whose name is derived from `name`. `is_dumped` is set once there is a dump. Only a database on
 /// a shared server has a `gate`.
-pub(super) fn on_failure(
+pub(super) fn register_dump(
     database: PsqlLogin,
     name: &str,
     lacks_versions: bool,
@@ -40,9 +40,9 @@ pub(super) fn on_failure(
             let dump = pg_dump(&database)?;
             is_dumped.store(true, Ordering::Relaxed);
             if lacks_versions
-                && let Some(table) = version_table::in_dump(&String::from_utf8_lossy(&dump))
+                && let Some(table) = version_table::find_in_dump(&String::from_utf8_lossy(&dump))
             {
-                crate::comment(version_table::migrated_again(table));
+                crate::comment(version_table::repeated_migration_note(table));
             }
             Ok(dump)
         },
@@ -55,7 +55,7 @@ fn pg_dump(database: &PsqlLogin) -> Result<Vec<u8>> {
         return Err(ErrorKind::NotInstalled.error(format!("`{}` is missing", program.display())));
     }
 
-    let mut command = database.client(&program);
+    let mut command = database.client_command(&program);
     command.args(["--no-owner", "--no-privileges", "--lock-wait-timeout=1000"]);
     // The test may have paused the server.
     command.env("PGCONNECT_TIMEOUT", "2");

@@ -13,14 +13,14 @@ use crate::servers::error::{ErrorKind, Result};
 type SocketReply = Result<String>;
 
 /// Sends `request`, and waits for the reply.
-pub(super) fn ask(
+pub(super) fn send_request(
     stream: &UnixStream,
     request: &str,
     limit: Option<Duration>,
 ) -> io::Result<SocketReply> {
     stream.set_read_timeout(limit)?;
-    send(stream, request)?;
-    match receive(stream)?.split_at_checked(1) {
+    send_message(stream, request)?;
+    match receive_message(stream)?.split_at_checked(1) {
         Some(("+", result)) => Ok(Ok(result.to_owned())),
         Some(("!", text)) => Ok(Err(ErrorKind::Connection.error(text))),
         Some(("-", text)) => Ok(Err(ErrorKind::Other.error(text))),
@@ -28,15 +28,17 @@ pub(super) fn ask(
     }
 }
 
-pub(super) fn reply(stream: &UnixStream, reply: SocketReply) -> io::Result<()> {
+pub(super) fn send_reply(stream: &UnixStream, reply: SocketReply) -> io::Result<()> {
     match reply {
-        Ok(result) => send(stream, &format!("+{result}")),
-        Err(error) if error.kind() == ErrorKind::Connection => send(stream, &format!("!{error}")),
-        Err(error) => send(stream, &format!("-{error}")),
+        Ok(result) => send_message(stream, &format!("+{result}")),
+        Err(error) if error.kind() == ErrorKind::Connection => {
+            send_message(stream, &format!("!{error}"))
+        }
+        Err(error) => send_message(stream, &format!("-{error}")),
     }
 }
 
-pub(super) fn receive(stream: &UnixStream) -> io::Result<String> {
+pub(super) fn receive_message(stream: &UnixStream) -> io::Result<String> {
     let mut bytes = Vec::new();
     BufReader::new(stream).read_until(0, &mut bytes)?;
     if bytes.pop() != Some(0) {
@@ -45,7 +47,7 @@ pub(super) fn receive(stream: &UnixStream) -> io::Result<String> {
     String::from_utf8(bytes).map_err(io::Error::other)
 }
 
-fn send(mut stream: &UnixStream, text: &str) -> io::Result<()> {
+fn send_message(mut stream: &UnixStream, text: &str) -> io::Result<()> {
     let message = text.replace('\0', r"\0") + "\0";
     stream.write_all(message.as_bytes())
 }

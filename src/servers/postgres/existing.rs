@@ -14,7 +14,7 @@ use super::{name, reclaim};
 use crate::servers::error::{ErrorKind, Result, WithKind, print_note};
 use crate::servers::programs::package_directory;
 use crate::servers::url::DatabaseUrl;
-use crate::servers::versions::major;
+use crate::servers::versions::parse_major_version;
 
 pub(super) const URL_VARIABLE: &str = "PEER_POSTGRES_URL";
 
@@ -25,7 +25,7 @@ const DESCRIBE_SERVER_SCRIPT: &str = "
     SELECT oid FROM pg_roles WHERE rolname = user;
     SELECT :'HOST'; SELECT :'PORT'; SELECT :'USER'; SELECT :'DBNAME'";
 
-pub(super) fn url() -> Result<Option<DatabaseUrl>> {
+pub(super) fn configured_url() -> Result<Option<DatabaseUrl>> {
     DatabaseUrl::of_variable(URL_VARIABLE, &["postgres", "postgresql"])
 }
 
@@ -48,7 +48,7 @@ async fn existing_server(program: PathBuf) -> Result<ServerAdmin> {
     let mut session = PsqlSession::open(psql.command())?;
     let answer = session
         .run(DESCRIBE_SERVER_SCRIPT)
-        .map_err(|it| it.below(&headline))?;
+        .map_err(|it| it.with_headline(&headline))?;
     let rows: Vec<&str> = answer.lines().collect();
     let [version, now, user_oid, host, port, user, database] = rows[..] else {
         return Err(ErrorKind::Connection.error(format!("{headline}: it answers `{answer}`")));
@@ -59,22 +59,22 @@ async fn existing_server(program: PathBuf) -> Result<ServerAdmin> {
     psql.url.port = port.parse().ok();
     psql.url.user = user.to_owned();
     psql.url.database = database.to_owned();
-    psql.version = major(version).unwrap_or_default();
+    psql.version = parse_major_version(version).unwrap_or_default();
 
     let run = RunIdentity {
         // The key of an advisory lock is a signed 32-bit number.
-        id: (name::hash(name::random()) >> 33) as u32,
-        checkout: checkout(),
+        id: (name::hash(name::random_hex()) >> 33) as u32,
+        checkout: checkout_hash(),
         began: now.parse().unwrap_or_default(),
     };
-    reclaim::hold_lock(psql.clone(), run).map_err(|it| it.below(&headline))?;
+    reclaim::hold_lock(psql.clone(), run).map_err(|it| it.with_headline(&headline))?;
     let server = ServerAdmin {
         run: Some(run),
         user_oid: user_oid.parse().ok(),
         ..ServerAdmin::serve(psql, session)?
     };
     if let Err(error) = reclaim::drop_abandoned(&server, run).await {
-        print_note(error.below("cannot look for the databases of earlier runs"));
+        print_note(error.with_headline("cannot look for the databases of earlier runs"));
     }
 
     // Shared functions end in the reverse order of their starts, so the templates are gone by then.
@@ -84,7 +84,7 @@ async fn existing_server(program: PathBuf) -> Result<ServerAdmin> {
 }
 
 /// Hashes the machine, the user and cargo's target directory.
-fn checkout() -> u64 {
+fn checkout_hash() -> u64 {
     let executable = std::env::current_exe().unwrap_or_default();
     let target = executable
         .ancestors()
@@ -95,7 +95,7 @@ fn checkout() -> u64 {
 
 fn url_with_defaults() -> Result<DatabaseUrl> {
     let variable = |name: &str| std::env::var(name).unwrap_or_default();
-    let Some(mut url) = url()? else {
+    let Some(mut url) = configured_url()? else {
         let text = format!("set `{URL_VARIABLE}` before the run begins");
         return Err(ErrorKind::InvalidInput.error(text));
     };

@@ -39,9 +39,10 @@ impl ConnectionGate {
         }
         self.is_closed.store(true, Ordering::Relaxed);
         // If the server refuses, the drop of the database reports that.
-        let _ = self
-            .server
-            .blocking_sql(&statements::close(&self.database), STATEMENT_TIMEOUT);
+        let _ = self.server.blocking_sql(
+            &statements::forbid_connections(&self.database),
+            STATEMENT_TIMEOUT,
+        );
     }
 
     /// Allows connections again, for a dump, for the last checks or for the user.

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::cache;
 use super::installation::PostgresInstallation;
 use super::locale::{self, Locale};
-use super::name::{hash, random};
+use super::name::{hash, random_hex};
 use crate::servers::error::{Error, ErrorKind, Result, print_note};
 use crate::{Peer, Reason, StartOptions};
 
@@ -73,7 +73,7 @@ pub(super) async fn initdb(
     installation: PostgresInstallation,
     locale: Locale,
 ) -> Result<InitialData> {
-    let arguments = arguments(installation.version, &locale);
+    let arguments = initdb_arguments(installation.version, &locale);
     let entry = cache::CacheEntry::open(cache_key(&installation, &arguments));
 
     let (path, password) = if let Some(entry) = &entry
@@ -82,7 +82,7 @@ pub(super) async fn initdb(
         (entry.data_directory(), password)
     } else {
         let password = new_password();
-        let path = run(&installation, &arguments, &password).await?;
+        let path = run_initdb(&installation, &arguments, &password).await?;
         if let Some(entry) = &entry
             && let Err(error) = entry.store(&path, &password)
         {
@@ -107,12 +107,12 @@ pub(super) async fn initdb(
 }
 
 fn new_password() -> String {
-    let password = random() + &random();
+    let password = random_hex() + &random_hex();
     crate::secrets::add_password(&password);
     password
 }
 
-fn arguments(version: u32, locale: &Locale) -> Vec<String> {
+fn initdb_arguments(version: u32, locale: &Locale) -> Vec<String> {
     // Small segments are quick to copy, and to sync on a simulated disk.
     let mut arguments = vec![
         "--no-sync",
@@ -150,7 +150,7 @@ fn cache_key(installation: &PostgresInstallation, arguments: &[String]) -> u64 {
 }
 
 /// Returns the new data directory.
-async fn run(
+async fn run_initdb(
     installation: &PostgresInstallation,
     arguments: &[String],
     password: &str,
@@ -171,7 +171,9 @@ async fn run(
     let peer = crate::start_link(options).await?;
     let reason = peer.gone().await;
     if reason != Reason::Exited(0) {
-        return Err(failure(&peer).below(format!("`{}` failed: {reason}", program.display())));
+        return Err(
+            initdb_error(&peer).with_headline(format!("`{}` failed: {reason}", program.display()))
+        );
     }
 
     let path = peer.priv_dir()?.join("data");
@@ -184,16 +186,16 @@ async fn run(
     Ok(path)
 }
 
-fn failure(initdb: &Peer) -> Error {
+fn initdb_error(initdb: &Peer) -> Error {
     let lines = initdb.output();
     let lines: Vec<&str> = lines.iter().map(|line| line.text()).collect();
     let output = lines.join("\n");
 
     let error = ErrorKind::Start.error(&output);
     if output.contains("could not look up effective user ID") {
-        error.help(NAMELESS_USER_HELP)
+        error.with_help(NAMELESS_USER_HELP)
     } else if output.contains("locale") || output.contains("ICU") {
-        error.help(locale::LOCALE_HELP)
+        error.with_help(locale::LOCALE_HELP)
     } else {
         error
     }

@@ -7,10 +7,11 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::servers::blocking::tethered;
+use crate::servers::blocking::tethered_command;
 use crate::servers::error::{Error, ErrorKind, WithKind};
 use crate::servers::programs::{
-    ProgramWithArgs, ServerProduct, ask, ask_in, package_directory, system_tool, version_in,
+    ProgramWithArgs, ServerProduct, output_in_directory, output_of, package_directory, system_tool,
+    version_in,
 };
 use crate::servers::versions::Versions;
 use crate::{EnvValue, StartOptions};
@@ -86,8 +87,8 @@ pub(super) fn postgres_variables() -> impl Iterator<Item = OsString> {
 
 /// Asks the shim of `pg_config` for the directory of the real programs.
 fn resolve_shim(shim: &Path, package: &Path) -> Option<ProgramWithArgs> {
-    let pg_config = tethered(shim.with_file_name("pg_config"));
-    let directory = ask_in(package, pg_config, "--bindir").ok()?;
+    let pg_config = tethered_command(shim.with_file_name("pg_config"));
+    let directory = output_in_directory(package, pg_config, "--bindir").ok()?;
     let program = Path::new(&directory).join(shim.file_name()?);
     let is_same = version_in(package, &program).ok()? == version_in(package, shim).ok()?;
     is_same.then(|| program.into())
@@ -104,13 +105,13 @@ async fn find_postgres_for(
     package: PathBuf,
     versions: Versions,
 ) -> Result<PostgresInstallation, Error> {
-    let mut programs = POSTGRES.programs(&["postgres"]);
+    let mut programs = POSTGRES.find_programs(&["postgres"]);
     programs.retain(|postgres| {
         ["initdb", "psql"]
             .iter()
             .all(|name| postgres.with_file_name(name).is_file())
     });
-    let chosen = POSTGRES.choose(programs, versions, &package, &how_to_install(versions))?;
+    let chosen = POSTGRES.choose(programs, versions, &package, &install_help(versions))?;
     let postgres = chosen.program.path;
     let mut installation = PostgresInstallation {
         directory: postgres.with_file_name(""),
@@ -123,17 +124,17 @@ async fn find_postgres_for(
         return Ok(installation);
     }
 
-    let (user, uid) = match id("-u", "postgres") {
+    let (user, uid) = match numeric_id("-u", "postgres") {
         Ok(uid) => ("postgres", Ok(uid)),
-        Err(_) => ("nobody", id("-u", "nobody")),
+        Err(_) => ("nobody", numeric_id("-u", "nobody")),
     };
-    match uid.and_then(|uid| try_as(user, uid, &postgres)) {
+    match uid.and_then(|uid| check_runs_as(user, uid, &postgres)) {
         Ok(()) => installation.user = Some(user.to_owned()),
         Err(_) if works_in_user_namespace(&postgres) => installation.unshares = true,
         Err(error) => {
             let text = format!("PostgreSQL refuses root, and does not work as `{user}`: {error}");
-            let help = how_to_open(&postgres.canonicalize().unwrap_or(postgres));
-            return Err(ErrorKind::NotInstalled.error(text).help(&help));
+            let help = permissions_help(&postgres.canonicalize().unwrap_or(postgres));
+            return Err(ErrorKind::NotInstalled.error(text).with_help(&help));
         }
     }
     Ok(installation)
@@ -141,7 +142,7 @@ async fn find_postgres_for(
 
 #[crate::shared(crate = "crate")]
 pub(super) async fn find_psql() -> Result<PathBuf, Error> {
-    let mut programs = POSTGRES.programs(&["psql"]);
+    let mut programs = POSTGRES.find_programs(&["psql"]);
     // Debian's wrapper starts Perl each time. The programs behind it are in the list, too.
     programs.retain(|psql| {
         !psql
@@ -158,27 +159,27 @@ pub(super) async fn find_psql() -> Result<PathBuf, Error> {
     Ok(chosen.program.path)
 }
 
-fn id(flag: &str, user: &str) -> Result<u32, Error> {
+fn numeric_id(flag: &str, user: &str) -> Result<u32, Error> {
     let mut id = system_tool("id");
     id.arg(flag);
-    ask(id, user)?
+    output_of(id, user)?
         .parse()
         .map_err(|_| ErrorKind::Other.error(format!("`id {flag} {user}` prints no number")))
 }
 
-fn try_as(user: &str, uid: u32, postgres: &Path) -> Result<(), Error> {
-    let mut command = tethered(postgres);
-    command.uid(uid).gid(id("-g", user)?);
-    ask(command, "--version").map(drop)
+fn check_runs_as(user: &str, uid: u32, postgres: &Path) -> Result<(), Error> {
+    let mut command = tethered_command(postgres);
+    command.uid(uid).gid(numeric_id("-g", user)?);
+    output_of(command, "--version").map(drop)
 }
 
 fn works_in_user_namespace(postgres: &Path) -> bool {
-    let mut unshare = tethered("unshare");
+    let mut unshare = tethered_command("unshare");
     unshare.args(UNSHARE_ARGUMENTS).arg(postgres);
-    ask(unshare, "--version").is_ok()
+    output_of(unshare, "--version").is_ok()
 }
 
-fn how_to_install(versions: Versions) -> String {
+fn install_help(versions: Versions) -> String {
     let [apt, dnf, brew, conda] = ["-", "", "@", "="].map(|sign| versions.package_suffix(sign));
     format!(
         "run `apt-get install postgresql{apt}`, `dnf install postgresql{dnf}-server \
@@ -188,7 +189,7 @@ fn how_to_install(versions: Versions) -> String {
     )
 }
 
-fn how_to_open(program: &Path) -> String {
+fn permissions_help(program: &Path) -> String {
     let closed: Vec<String> = program
         .ancestors()
         .filter(|path| path.metadata().is_ok_and(|found| found.mode() & 0o001 == 0))

@@ -32,7 +32,7 @@ impl Locale {
         };
         let refused = |why: &str| {
             let text = format!("the locale `{name}` is refused: {why}");
-            Err(ErrorKind::InvalidInput.error(text).help(LOCALE_HELP))
+            Err(ErrorKind::InvalidInput.error(text).with_help(LOCALE_HELP))
         };
 
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.@".contains(c);
@@ -91,12 +91,12 @@ impl Locale {
 }
 
 /// Takes the result of [`Locale::query_unknown`].
-pub(super) fn refuse_unknown(name: &str) -> Result {
+pub(super) fn refuse_unknown_language(name: &str) -> Result {
     if name.is_empty() {
         return Ok(());
     }
     let text = format!("the server does not know the locale `{name}`");
-    Err(ErrorKind::InvalidInput.error(text).help(LOCALE_HELP))
+    Err(ErrorKind::InvalidInput.error(text).with_help(LOCALE_HELP))
 }
 
 #[cfg(test)]

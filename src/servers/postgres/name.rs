@@ -9,7 +9,7 @@ pub(super) const MAX_NAME_BYTES: usize = 63;
 
 /// Returns 64 random bits as text. The keys of the hash come from the operating system, and differ
 /// for each call.
-pub(super) fn random() -> String {
+pub(super) fn random_hex() -> String {
     format!("{:016x}", RandomState::new().hash_one(std::process::id()))
 }
 
@@ -21,12 +21,12 @@ pub(super) fn hash(value: impl Hash) -> u64 {
 }
 
 /// Returns a new name. Of a long path, it keeps the end, which is the name of the function.
-pub(super) fn of_test(path: &str) -> String {
+pub(super) fn database_name_for_test(path: &str) -> String {
     let words: Vec<&str> = path
         .split(|c: char| !c.is_ascii_alphanumeric())
         .filter(|word| !word.is_empty())
         .collect();
-    let name = format!("{}_{}", words.join("_").to_ascii_lowercase(), random());
+    let name = format!("{}_{}", words.join("_").to_ascii_lowercase(), random_hex());
     let excess = (DATABASE_PREFIX.len() + name.len()).saturating_sub(MAX_NAME_BYTES);
     format!("{DATABASE_PREFIX}{}", &name[excess..])
 }
@@ -43,7 +43,7 @@ mod tests {
             "a\"; DROP DATABASE x; --'\\\n\0",
             &"Long::é".repeat(99),
         ] {
-            let name = of_test(test);
+            let name = database_name_for_test(test);
             assert!(
                 name.starts_with("peer_") && name.len() <= MAX_NAME_BYTES,
                 "{name}"
@@ -53,10 +53,10 @@ mod tests {
                     .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_')),
                 "{name}"
             );
-            assert_ne!(name, of_test(test));
+            assert_ne!(name, database_name_for_test(test));
         }
         assert!(
-            of_test(&("module::".repeat(20) + "stores_an_order"))
+            database_name_for_test(&("module::".repeat(20) + "stores_an_order"))
                 .contains("module_stores_an_order_")
         );
     }

@@ -21,14 +21,14 @@ pub(super) async fn start(
     edits: &OptionEdits,
 ) -> Result<Server> {
     let plan = SetupPlan::new(steps, true);
-    let data = data_for(&config, owner.as_ref(), &plan).await?;
+    let data = prepare_data_directory(&config, owner.as_ref(), &plan).await?;
     let (peer, psql) = config.start(&data, &[], edits).await?;
 
     let is_complete = plan.for_each_test.is_empty();
     // Only the threads of a test can reach its network.
     if !psql.url.host.parse().is_ok_and(is_in_test_network) {
-        let name = name::of_test(&crate::test_name());
-        dump::on_failure(
+        let name = name::database_name_for_test(&crate::test_name());
+        dump::register_dump(
             psql.clone(),
             &name,
             data.lacks_versions && is_complete,
@@ -42,7 +42,7 @@ pub(super) async fn start(
         owner,
     };
     if !is_complete {
-        plan.finish(logins.clone()).await?;
+        plan.run_per_test_steps(logins.clone()).await?;
         logins.superuser.sql("CHECKPOINT").await?;
         if let Some(note) = policies::note_if_bypassed(&logins.of_test()).await {
             print_note_once(&note);
@@ -51,7 +51,7 @@ pub(super) async fn start(
     Ok(Server::new(peer, logins))
 }
 
-async fn data_for(
+async fn prepare_data_directory(
     config: &ServerConfig,
     owner: Option<&String>,
     plan: &SetupPlan,
@@ -122,7 +122,7 @@ async fn migrated_data(
         superuser: psql,
         owner,
     };
-    let applied = steps::apply(steps, logins.clone()).await?;
+    let applied = steps::apply_shared_steps(steps, logins.clone()).await?;
     let policy_note = policies::note_if_bypassed(&logins.of_test()).await;
     peer.stop().await?;
 

@@ -48,7 +48,7 @@ pub(super) async fn provide_on_shared_server(server: ServerAdmin, role: String) 
              drop the databases of that role"
         );
         let help = format!("give `{user}` the attribute `INHERIT`, and grant `{role}` to it");
-        return Err(ErrorKind::Database.error(text).help(&help));
+        return Err(ErrorKind::Database.error(text).with_help(&help));
     }
     Ok(())
 }
@@ -117,15 +117,15 @@ async fn check_rights(superuser: &PsqlLogin, role: &str) -> Result {
     );
     Err(ErrorKind::InvalidInput
         .error(text)
-        .help("give `owner` another name"))
+        .with_help("give `owner` another name"))
 }
 
 fn explain(error: Error, superuser: &PsqlLogin, role: &str) -> Error {
-    let error = error.below(format!("cannot create the role `{role}`, or log in as it"));
+    let error = error.with_headline(format!("cannot create the role `{role}`, or log in as it"));
     if !superuser.is_existing {
         return error;
     }
-    error.help(&format!(
+    error.with_help(&format!(
         "`peer` changes no existing role, and logs in with the password of `{variable}`; make \
          `{role}` the user of that URL, or give `owner` a new name and the URL's user `CREATEROLE`",
         variable = existing::URL_VARIABLE

@@ -24,7 +24,7 @@ const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Returns a note if `database` has policies that do not apply to its user.
 pub(super) async fn note_if_bypassed(database: &PsqlLogin) -> Option<String> {
     // If the user cannot connect, the test itself reports that.
-    let rows = psql::run(
+    let rows = psql::run_script(
         database.command(),
         BYPASSED_TABLES_QUERY.into(),
         QUERY_TIMEOUT,

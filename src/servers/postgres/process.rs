@@ -15,7 +15,7 @@ use super::locale::{self, Locale};
 use super::psql::PsqlLogin;
 use super::session::PsqlSession;
 use crate::servers::error::{Error, Result};
-use crate::servers::launch::{OptionEdits, launch};
+use crate::servers::launch::{OptionEdits, launch_server};
 use crate::servers::settings::ServerSettings;
 use crate::servers::url::DatabaseUrl;
 use crate::{Peer, Ready, Shutdown, Signal};
@@ -48,7 +48,7 @@ pub(super) struct ServerConfig {
 }
 
 /// Says why the user cannot have this setting.
-pub(super) fn objection(name: &str, value: &str) -> Option<&'static str> {
+pub(super) fn reason_to_refuse_setting(name: &str, value: &str) -> Option<&'static str> {
     match (name, value) {
         ("unix_socket_directories", "" | ".")
         | ("logging_collector", "off" | "false")
@@ -97,7 +97,7 @@ impl ServerConfig {
         let (peer, mut psql) = self.start(&data, defaults, &OptionEdits::default()).await?;
 
         let mut session = PsqlSession::open(psql.command())?;
-        locale::refuse_unknown(&session.run(locale.query_unknown())?)?;
+        locale::refuse_unknown_language(&session.run(locale.query_unknown())?)?;
         session.run(format!(
             r"ALTER ROLE postgres PASSWORD '{run_password}';
             \setenv PGPASSWORD {run_password}"
@@ -134,7 +134,7 @@ impl ServerConfig {
                 // After SIGTERM, the server would wait for its clients.
                 .shutdown(Shutdown::Signal(Signal::Int, Duration::from_secs(30)))
         };
-        let peer = launch("postgres", port, edits, &options).await?;
+        let peer = launch_server("postgres", port, edits, &options).await?;
 
         let mut url = DatabaseUrl::new("postgres", peer.addr(port)).with_database("postgres");
         url.user = "postgres".to_owned();

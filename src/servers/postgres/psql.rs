@@ -91,12 +91,12 @@ impl PsqlLogin {
 
     /// Runs statements in a new process.
     pub(super) async fn sql(&self, text: &str) -> Result<String> {
-        run(self.command(), text.into(), SCRIPT_TIMEOUT).await
+        run_script(self.command(), text.into(), SCRIPT_TIMEOUT).await
     }
 
     /// Returns a `psql` that reads a script from its input, and exits at the first error.
     pub(super) fn command(&self) -> Command {
-        let mut command = self.client(&self.program);
+        let mut command = self.client_command(&self.program);
         command.args([
             "--no-psqlrc",
             "--quiet",
@@ -110,8 +110,8 @@ impl PsqlLogin {
 
     /// Returns a command that connects a client program of PostgreSQL to the database. libpq's
     /// variables apply only to an existing server.
-    pub(super) fn client(&self, program: &Path) -> Command {
-        let mut command = blocking::tethered(program);
+    pub(super) fn client_command(&self, program: &Path) -> Command {
+        let mut command = blocking::tethered_command(program);
         if !self.is_existing {
             for name in postgres_variables() {
                 command.env_remove(name);
@@ -138,13 +138,17 @@ pub(super) fn quote_argument(text: &str) -> String {
 }
 
 /// Feeds `script` to a [`PsqlLogin::command`], and returns the rows.
-pub(super) async fn run(command: Command, script: Vec<u8>, limit: Duration) -> Result<String> {
+pub(super) async fn run_script(
+    command: Command,
+    script: Vec<u8>,
+    limit: Duration,
+) -> Result<String> {
     refuse_nul(&script)?;
     let output = blocking::output(command, script, limit).await?;
     if !output.status.success() {
-        return Err(failure(output.status, &output.stderr, 0));
+        return Err(exit_error(output.status, &output.stderr, 0));
     }
-    Ok(rows(&output.stdout))
+    Ok(rows_of_output(&output.stdout))
 }
 
 /// `psql` would silently skip the rest of a line after a NUL byte.
@@ -155,19 +159,19 @@ pub(super) fn refuse_nul(script: &[u8]) -> Result {
     Ok(())
 }
 
-pub(super) fn rows(stdout: &[u8]) -> String {
+pub(super) fn rows_of_output(stdout: &[u8]) -> String {
     let rows = stdout.strip_suffix(b"\n").unwrap_or(stdout);
     String::from_utf8_lossy(rows).into_owned()
 }
 
 /// Explains why `psql` has exited. It had read `earlier_lines` before the script that failed.
-pub(super) fn failure(status: ExitStatus, stderr: &[u8], earlier_lines: usize) -> Error {
+pub(super) fn exit_error(status: ExitStatus, stderr: &[u8], earlier_lines: usize) -> Error {
     let kind = match status.code() {
         Some(2) => ErrorKind::Connection,
         Some(3) => ErrorKind::Statement,
         _ => ErrorKind::Other,
     };
-    let message = message(&String::from_utf8_lossy(stderr), earlier_lines);
+    let message = error_message(&String::from_utf8_lossy(stderr), earlier_lines);
     if message.is_empty() {
         return kind.error(format!("`psql` failed: {status}"));
     }
@@ -175,7 +179,7 @@ pub(super) fn failure(status: ExitStatus, stderr: &[u8], earlier_lines: usize) -
 }
 
 /// Leaves out the notices before an error, and the error's place in the server's source.
-fn message(stderr: &str, earlier_lines: usize) -> String {
+fn error_message(stderr: &str, earlier_lines: usize) -> String {
     let lines: Vec<&str> = stderr.trim().lines().collect();
     let error = lines.iter().position(|line| line.contains("ERROR:  "));
 
@@ -209,7 +213,7 @@ mod tests {
         let stderr =
             "psql:<stdin>:3: NOTICE:  a\npsql:<stdin>:12: ERROR:  b\nHINT:  c\nLOCATION:  d\n";
         assert_eq!(
-            message(stderr, 10),
+            error_message(stderr, 10),
             "the statement that ends in line 2: ERROR:  b\nHINT:  c"
         );
     }

@@ -43,7 +43,7 @@ pub(super) fn hold_lock(server: PsqlLogin, run: RunIdentity) -> Result {
     let mut session = PsqlSession::open(server.command())?;
     session.run(&lock)?;
 
-    blocking::spawn(move || {
+    blocking::spawn_thread(move || {
         loop {
             std::thread::park_timeout(LOCK_CHECK_INTERVAL);
             if session.run(&lock).is_err()
@@ -69,18 +69,18 @@ fn live_runs_query() -> String {
 /// comment that a run has given it. That run holds no lock, and none of its databases has a client.
 /// The age only selects among such databases.
 pub(super) async fn drop_abandoned(server: &ServerAdmin, own: RunIdentity) -> Result {
-    let mut marks = abandoned(server, own).await?;
+    let mut marks = find_abandoned(server, own).await?;
     if marks.iter().any(|mark| !mark.has_failed) {
         let wait = format!("SELECT pg_sleep({})", RECONNECT_GRACE_PERIOD.as_secs());
         server.sql(wait).await?;
-        let later = abandoned(server, own).await?;
+        let later = find_abandoned(server, own).await?;
         marks.retain(|mark| later.iter().any(|it| it.database == mark.database));
     }
 
     for DatabaseMark { database, .. } in marks {
         let statement = format!("DROP DATABASE IF EXISTS {database}");
         if let Err(error) = server.sql(statement).await {
-            print_note(error.below(format!("the old database `{database}` stays")));
+            print_note(error.with_headline(format!("the old database `{database}` stays")));
         }
     }
     Ok(())
@@ -109,7 +109,7 @@ pub(super) fn drop_unused_roles(server: &ServerAdmin, own: RunIdentity) {
     let _ = server.blocking_sql(&script, DROP_TIMEOUT);
 }
 
-async fn abandoned(server: &ServerAdmin, own: RunIdentity) -> Result<Vec<DatabaseMark>> {
+async fn find_abandoned(server: &ServerAdmin, own: RunIdentity) -> Result<Vec<DatabaseMark>> {
     // A run takes its lock before it creates a database, so the locks must be read last.
     let candidates = server.sql(CANDIDATES_QUERY.to_owned()).await?;
     let locks = server.sql(live_runs_query()).await?;

@@ -35,7 +35,7 @@ impl Server {
         let psql = logins.of_test();
         Self {
             peer,
-            url: psql.url.complete(),
+            url: psql.url.to_string_with_password(),
             psql,
             superuser: logins.superuser,
         }

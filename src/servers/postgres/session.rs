@@ -6,8 +6,8 @@ use super::{name, psql};
 use crate::servers::conversation::{CommandAnswer, InteractiveCommand};
 use crate::servers::error::{Error, ErrorKind, Result};
 
-/// A running [`Psql::command`](psql::Psql::command). Its methods block. After an error, the session
-/// has ended.
+/// A running [`PsqlLogin::command`](psql::PsqlLogin::command). Its methods block. After an error,
+/// the session has ended.
 pub(super) struct PsqlSession {
     psql: InteractiveCommand,
     /// `psql` prints this line after the rows of each script.
@@ -19,8 +19,9 @@ impl PsqlSession {
     /// A failure to connect is the error of the first script.
     pub(super) fn open(command: Command) -> Result<Self> {
         Ok(Self {
-            psql: InteractiveCommand::start(command, psql::SCRIPT_TIMEOUT).map_err(cannot_run)?,
-            end_mark: name::random(),
+            psql: InteractiveCommand::start(command, psql::SCRIPT_TIMEOUT)
+                .map_err(script_io_error)?,
+            end_mark: name::random_hex(),
             sent_lines: 0,
         })
     }
@@ -34,15 +35,19 @@ impl PsqlSession {
 
         let earlier_lines = self.sent_lines;
         self.sent_lines += String::from_utf8_lossy(&input).lines().count();
-        match self.psql.ask(input, &self.end_mark).map_err(cannot_run)? {
-            CommandAnswer::Output(stdout) => Ok(psql::rows(&stdout)),
+        match self
+            .psql
+            .ask(input, &self.end_mark)
+            .map_err(script_io_error)?
+        {
+            CommandAnswer::Output(stdout) => Ok(psql::rows_of_output(&stdout)),
             CommandAnswer::Exited { status, stderr } => {
-                Err(psql::failure(status, &stderr, earlier_lines))
+                Err(psql::exit_error(status, &stderr, earlier_lines))
             }
         }
     }
 }
 
-fn cannot_run(error: std::io::Error) -> Error {
+fn script_io_error(error: std::io::Error) -> Error {
     ErrorKind::Other.io_error("cannot run a script in `psql`", error)
 }

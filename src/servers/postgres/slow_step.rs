@@ -27,7 +27,7 @@ pub(super) fn watch<T>(subject: &str, database: &PsqlLogin, step: impl FnOnce() 
 }
 
 fn describe_sessions(database: &PsqlLogin) -> Vec<String> {
-    match crate::block_on(psql::run(
+    match crate::block_on(psql::run_script(
         database.command(),
         SESSIONS_QUERY.into(),
         QUERY_TIMEOUT,

@@ -33,7 +33,7 @@ pub(super) fn copy_settings(name: &str, template: &str) -> String {
 
 /// Forbids and ends the connections to a database, if it exists. `DROP DATABASE .. (FORCE)` needs
 /// version 13, and waits in steps of 100 ms.
-pub(super) fn close(name: &str) -> String {
+pub(super) fn forbid_connections(name: &str) -> String {
     format!(
         "DO $$ BEGIN
             ALTER DATABASE {name} ALLOW_CONNECTIONS false;

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::name::hash;
 use super::psql::{DatabaseLogins, PsqlLogin, PsqlProgram};
-use super::tool::{ErasedTool, ToolAttempt, ToolOffer, ask_for_run};
+use super::tool::{ErasedTool, ToolAttempt, ToolOffer, request_tool_run};
 use super::{plain, slow_step};
 use crate::Scope;
-use crate::servers::blocking::unblocked;
+use crate::servers::blocking::run_on_thread;
 use crate::servers::error::{ErrorKind, Result, print_note};
 
 /// A step, as the process of a test has it.
@@ -98,9 +98,9 @@ impl SetupPlan {
     }
 
     /// Runs the steps that no template has.
-    pub(super) async fn finish(self, logins: DatabaseLogins) -> Result {
+    pub(super) async fn run_per_test_steps(self, logins: DatabaseLogins) -> Result {
         let scope = crate::scope();
-        unblocked(move || {
+        run_on_thread(move || {
             let _entered = scope.as_ref().map(Scope::enter);
             for step in &self.for_each_test {
                 run_as(&logins, step.as_superuser, |database| {
@@ -133,7 +133,7 @@ impl ToolSharing {
         shared_function: impl Fn(Vec<SharedStep>) -> F,
     ) -> Result<T> {
         for attempt in 0..MAX_TOOL_ATTEMPTS {
-            let (shared_steps, _offers) = self.offer(steps, attempt)?;
+            let (shared_steps, _offers) = self.offer_tools(steps, attempt)?;
             if let ToolAttempt::Done(result) = shared_function(shared_steps).await? {
                 return Ok(result);
             }
@@ -143,7 +143,7 @@ impl ToolSharing {
         Err(ErrorKind::Migration.error(text))
     }
 
-    fn offer(
+    fn offer_tools(
         &self,
         steps: &[SetupStep],
         attempt: u32,
@@ -200,7 +200,7 @@ impl StepAction {
             Self::Fixtures(paths) => load_fixtures(database, paths),
             Self::Tool(tool) => {
                 if tool.identity.is_none() {
-                    note_captures(tool);
+                    note_unshared_tool(tool);
                 }
                 tool.run(database)
             }
@@ -228,11 +228,11 @@ fn run_as<T>(
         // A tool's error may have a backslash before each quote.
         let owner_exists = format!("role \"{owner}\" already exists");
         if message.replace("\\\"", "\"").contains(&owner_exists) {
-            return error.help("the option `owner` creates this role before the first step");
+            return error.with_help("the option `owner` creates this role before the first step");
         }
         let lacks_right = MISSING_RIGHT_MESSAGES.iter().any(|it| message.contains(it));
         if lacks_right && !as_superuser {
-            return error.help(&format!(
+            return error.with_help(&format!(
                 "this step runs as the ordinary role `{owner}`; if it needs a superuser, write \
                  `.as_superuser()` after it"
             ));
@@ -254,7 +254,7 @@ fn load_fixtures(database: &PsqlLogin, paths: &[PathBuf]) -> Result {
     })
 }
 
-fn note_captures(tool: &ErasedTool) {
+fn note_unshared_tool(tool: &ErasedTool) {
     static NOTED: Once = Once::new();
     NOTED.call_once(|| {
         print_note(format!(
@@ -272,11 +272,11 @@ pub(super) struct AppliedSteps {
 }
 
 /// Runs the steps of a shared function.
-pub(super) async fn apply(
+pub(super) async fn apply_shared_steps(
     steps: Vec<SharedStep>,
     logins: DatabaseLogins,
 ) -> Result<ToolAttempt<AppliedSteps>> {
-    unblocked(move || {
+    run_on_thread(move || {
         let mut lacks_versions = false;
         for step in steps {
             let as_superuser = step.as_superuser;
@@ -289,8 +289,9 @@ pub(super) async fn apply(
                     run_as(&logins, as_superuser, |it| load_fixtures(it, &paths))?;
                 }
                 SharedAction::Tool { socket } => {
-                    let attempt =
-                        run_as(&logins, as_superuser, |it| ask_for_run(&socket, &it.url))?;
+                    let attempt = run_as(&logins, as_superuser, |it| {
+                        request_tool_run(&socket, &it.url)
+                    })?;
                     if let ToolAttempt::Abandoned = attempt {
                         return Ok(ToolAttempt::Abandoned);
                     }

@@ -11,7 +11,7 @@ use super::tool::ToolAttempt;
 use crate::servers::error::{ErrorKind, Result, WithKind, print_note};
 
 /// Creates the calling test's database. `locale` is only for an existing server.
-pub(super) async fn database(
+pub(super) async fn create_test_database(
     server: ServerAdmin,
     locale: Locale,
     owner: Option<String>,
@@ -55,7 +55,7 @@ pub(super) async fn database(
         database.snapshot_server().await?;
     }
     if has_per_test_steps {
-        let finished = plan.finish(database.logins()).await;
+        let finished = plan.run_per_test_steps(database.logins()).await;
         database.note_effects_of_schema().await;
         finished?;
     }
@@ -77,10 +77,10 @@ async fn empty_template(server: ServerAdmin, locale: Locale) -> Result<Template>
 
     let database = if locale != Locale::Default {
         // Only a copy of `template0` can have another locale.
-        locale::refuse_unknown(&server.sql(locale.query_unknown()).await?)?;
+        locale::refuse_unknown_language(&server.sql(locale.query_unknown()).await?)?;
         copy("template0")
             .await
-            .map_err(|it| it.help(locale::LOCALE_HELP))?
+            .map_err(|it| it.with_help(locale::LOCALE_HELP))?
     } else if server.psql.url.database == "template1" {
         // The sessions of this run are its clients.
         copy("template0").await?
@@ -91,7 +91,7 @@ async fn empty_template(server: ServerAdmin, locale: Locale) -> Result<Template>
                 let database = copy("template0").await?;
                 let headline = "the databases lack what `template1` adds to `template0`";
                 let help = "to skip this attempt, name the database `template1` in the URL";
-                print_note(error.below(headline).help(help));
+                print_note(error.with_headline(headline).with_help(help));
                 database
             }
         }
@@ -119,7 +119,7 @@ async fn template(
         alter("SET log_min_messages = panic").await?;
     }
     database.snapshot_server().await?;
-    let attempt = steps::apply(steps, database.logins()).await;
+    let attempt = steps::apply_shared_steps(steps, database.logins()).await;
     // Steps that have failed may have changed a role, too.
     database.note_effects_of_schema().await;
     let ToolAttempt::Done(applied) = attempt? else {

@@ -7,4 +7,4 @@ mod ok_value;
 
 pub(super) use function::ErasedTool;
 pub use function::MigrationTool;
-pub(super) use offer::{ToolAttempt, ToolOffer, ask_for_run};
+pub(super) use offer::{ToolAttempt, ToolOffer, request_tool_run};

@@ -21,7 +21,7 @@ pub(super) const VERSION_TABLE_HELP: &str =
     "`migrations` fills no table of versions; run your own tool with `migrate_with` instead";
 
 /// Whether this error of the server says that such a table does not exist.
-pub(super) fn is_missing(error: &str) -> bool {
+pub(super) fn is_missing_table_error(error: &str) -> bool {
     VERSION_TABLES
         .iter()
         .any(|table| error.contains(&format!("{table}\" does not exist")))
@@ -62,14 +62,14 @@ pub(super) fn query_in_copy(server: &PsqlLogin, copy: &str, template: &str) -> S
 }
 
 /// Returns such a table if this output of `pg_dump` creates one.
-pub(super) fn in_dump(dump: &str) -> Option<&str> {
+pub(super) fn find_in_dump(dump: &str) -> Option<&str> {
     dump.lines()
         .filter_map(|line| line.strip_prefix("CREATE TABLE ")?.strip_suffix(" ("))
         .filter_map(|qualified| qualified.rsplit('.').next())
         .find(|table| VERSION_TABLES.contains(table))
 }
 
-pub(super) fn migrated_again(table: &str) -> String {
+pub(super) fn repeated_migration_note(table: &str) -> String {
     format!(
         "a tool has created `{table}`, so it may have repeated the migrations: {VERSION_TABLE_HELP}"
     )

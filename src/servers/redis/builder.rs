@@ -12,7 +12,7 @@ use super::handles::{RedisDatabase, RedisServer};
 use super::test_lease::lease_for_test;
 use crate::servers::error::{Error, ErrorKind, WithKind};
 use crate::servers::hold::HandleCount;
-use crate::servers::launch::{OptionEdits, launch};
+use crate::servers::launch::{OptionEdits, launch_server};
 use crate::servers::programs::{ProgramWithArgs, ServerProduct, package_directory};
 use crate::servers::settings::{ServerSettings, refuse_for_existing};
 use crate::servers::url::DatabaseUrl;
@@ -220,7 +220,7 @@ impl Redis {
                 .env_var("LC_ALL", "C")
                 .ready(Ready::Line("Ready to accept connections"))
         };
-        let peer = launch("redis", port, &self.edits, &options).await?;
+        let peer = launch_server("redis", port, &self.edits, &options).await?;
         let mut url = DatabaseUrl::new("redis", peer.addr(port)).with_database("0");
         url.password = password;
         Ok((peer, url))
@@ -275,7 +275,7 @@ async fn find_redis(package: PathBuf, versions: Versions) -> Result<ProgramWithA
         "run `apt-get install redis-server`, `dnf install valkey`, `brew install redis` or \
          `conda install -c conda-forge redis-server{conda}`"
     );
-    let programs = REDIS_PRODUCT.programs(&["redis-server", "valkey-server"]);
+    let programs = REDIS_PRODUCT.find_programs(&["redis-server", "valkey-server"]);
     Ok(REDIS_PRODUCT
         .choose(programs, versions, &package, &help)?
         .program)

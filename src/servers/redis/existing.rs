@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 
 use super::connection::RedisConnection;
 use super::marker::lease_name;
-use crate::servers::blocking::unblocked;
+use crate::servers::blocking::run_on_thread;
 use crate::servers::error::{ErrorKind, Result};
 use crate::servers::url::DatabaseUrl;
-use crate::servers::versions::{Versions, major};
+use crate::servers::versions::{Versions, parse_major_version};
 
 pub(super) const URL_VARIABLE: &str = "PEER_REDIS_URL";
 
@@ -34,10 +34,10 @@ impl ExistingServer {
             })?,
         };
 
-        unblocked(move || {
+        run_on_thread(move || {
             let mut connection = RedisConnection::open(&url.with_database("0"))?;
             let info = connection.command(&["INFO", "server"])?;
-            versions.check(URL_VARIABLE, parse_major_version(&info))?;
+            versions.check(URL_VARIABLE, major_version_in_info(&info))?;
 
             let address = connection.address().map_err(|error| {
                 ErrorKind::Connection.io_error(format!("cannot connect to {url}"), error)
@@ -122,10 +122,10 @@ fn find_highest_database(connection: &mut RedisConnection) -> Result<u16> {
 }
 
 /// Valkey also reports the version of Redis that it is compatible with.
-fn parse_major_version(info: &str) -> u32 {
+fn major_version_in_info(info: &str) -> u32 {
     ["valkey_version:", "redis_version:"]
         .iter()
-        .find_map(|key| major(info.split_once(key)?.1))
+        .find_map(|key| parse_major_version(info.split_once(key)?.1))
         .unwrap_or_default()
 }
 

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::connection::RedisConnection;
 use crate::Peer;
-use crate::servers::blocking::unblocked;
+use crate::servers::blocking::run_on_thread;
 use crate::servers::error::Error;
 use crate::servers::hold::HandleCount;
 use crate::servers::launch::stands_for_peer;
@@ -30,7 +30,7 @@ pub struct RedisDatabase {
 impl RedisDatabase {
     pub(super) fn new(parts: DatabaseUrl, hold: HandleCount, peer: Option<Peer>) -> Self {
         Self {
-            url: parts.complete(),
+            url: parts.to_string_with_password(),
             parts,
             hold,
             _peer: peer,
@@ -70,7 +70,7 @@ impl RedisDatabase {
             .iter()
             .map(|word| word.as_ref().to_owned())
             .collect();
-        unblocked(move || {
+        run_on_thread(move || {
             let words: Vec<&str> = words.iter().map(String::as_str).collect();
             RedisConnection::open(&url)?.command(&words)
         })

@@ -9,7 +9,7 @@ use super::existing::{ExistingServer, URL_VARIABLE};
 use super::handles::RedisDatabase;
 use super::lease::{DatabaseLease, SkippedFlush};
 use super::search::{SearchResult, lease_free_database};
-use crate::servers::blocking::{self, ThreadResult, in_background, unblocked};
+use crate::servers::blocking::{self, ThreadResult, in_background, run_on_thread};
 use crate::servers::error::{Error, ErrorKind, Result, WithKind, print_note};
 use crate::servers::hold::HandleCount;
 
@@ -97,7 +97,7 @@ async fn wait_for_lease(server: &ExistingServer, test: &str) -> Result<Box<Datab
 }
 
 async fn search_for_test(server: ExistingServer, test: String) -> Result<SearchResult> {
-    unblocked(move || {
+    run_on_thread(move || {
         let known_reason = |number| {
             let url = server.database_url(number).to_string();
             match lock(&LEASE_OWNERS).get(&url)? {
@@ -121,7 +121,7 @@ fn no_free_database(server: &ExistingServer, unavailable: &UnavailableDatabases)
         let command = server.command_to_free(number);
         help += &format!(", or, if nothing needs database {number}, empty it with `{command}`");
     }
-    ErrorKind::Database.error(text).help(&help)
+    ErrorKind::Database.error(text).with_help(&help)
 }
 
 /// Says that a test waits, until it is dropped.
@@ -147,7 +147,7 @@ impl WaitNotes {
         };
         let (keep_alive, ended) = mpsc::channel();
         // Without the thread, only the later notes are missing.
-        let _ = blocking::spawn(move || {
+        let _ = blocking::spawn_thread(move || {
             crate::watch_slow_step(&subject, describe, || while ended.recv().is_ok() {});
         });
         Self {
@@ -191,11 +191,11 @@ impl RunningLease {
         };
 
         let headline = format!("`{}` has not flushed {}", self.test, self.url);
-        let note = skipped.cause.below(headline);
+        let note = skipped.cause.with_headline(headline);
         if skipped.is_released {
             print_note(format!("{note}\nthe database is empty, so nothing stays"));
         } else {
-            print_note(note.help(&format!(
+            print_note(note.with_help(&format!(
                 "its keys stay; if nothing needs them, free the database with `{}`",
                 self.command_to_free
             )));

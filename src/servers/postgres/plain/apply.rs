@@ -82,15 +82,16 @@ impl<'a> SqlFileRunner<'a> {
             }
         }
         for file in &files {
-            self.run(file).map_err(|error| self.explain(file, error))?;
+            self.run(file)
+                .map_err(|error| self.add_file_to_error(file, error))?;
         }
         Ok(())
     }
 
     fn read_directory(&self, directory: &Path) -> Result<Vec<SqlFile>> {
-        let names = layout::migrations(directory)?;
-        for doubt in order::doubts(&names) {
-            self.hint(directory, &doubt);
+        let names = layout::list_migrations(directory)?;
+        for difference in order::differences_to_tools(&names) {
+            self.note_difference_to_tool(directory, &difference);
         }
 
         let read = |name| self.read(&directory.join(name));
@@ -99,8 +100,8 @@ impl<'a> SqlFileRunner<'a> {
             pair[0].properties.sets_search_path && !pair[1].properties.sets_search_path
         };
         if let Some([file, _]) = files.windows(2).find(loses_search_path) {
-            let doubt = "its `search_path` ends with the file, although a tool may keep it";
-            self.hint(&file.path, doubt);
+            let difference = "its `search_path` ends with the file, although a tool may keep it";
+            self.note_difference_to_tool(&file.path, difference);
         }
         Ok(files)
     }
@@ -112,34 +113,34 @@ impl<'a> SqlFileRunner<'a> {
         }
         if self.purpose == FilePurpose::Migration {
             let section = sections::up_section(&sql);
-            if let Some(line) = section.doubtful_marker {
-                let doubt =
+            if let Some(line) = section.ambiguous_marker {
+                let difference =
                     format!("line {line} begins a down section here, but a tool may run it");
-                self.hint(path, &doubt);
+                self.note_difference_to_tool(path, &difference);
             }
             sql = section.sql;
         }
 
         let text = String::from_utf8_lossy(&sql).to_ascii_lowercase();
-        if let Some(why) = script::refusal(&text, self.database.is_existing) {
+        if let Some(why) = script::reason_to_refuse(&text, self.database.is_existing) {
             let help =
                 "write `:DBNAME` for the test's database, or run `pg_dump` without `--create`";
-            return Err(layout::refusal(path, &why).help(help));
+            return Err(layout::refusal_error(path, &why).with_help(help));
         }
         Ok(SqlFile {
             path: path.to_owned(),
             sql,
-            properties: script::properties(&text, layout::metadata_forbids_transaction(path)),
+            properties: script::analyze(&text, layout::metadata_forbids_transaction(path)),
         })
     }
 
     /// Says that a tool would do something else with `path`.
-    fn hint(&self, path: &Path, doubt: &str) {
+    fn note_difference_to_tool(&self, path: &Path, difference: &str) {
         if self.purpose == FilePurpose::Migration {
             let directory = std::env::current_dir().unwrap_or_default();
             let path = path.strip_prefix(directory).unwrap_or(path).display();
             print_note(format!(
-                "`{path}`: {doubt}; to test what your own tool does, use `migrate_with`"
+                "`{path}`: {difference}; to test what your own tool does, use `migrate_with`"
             ));
         }
     }
@@ -152,8 +153,9 @@ impl<'a> SqlFileRunner<'a> {
             result = self.run_once(file, false);
         }
         if is_refused || file.properties.fails_in_its_tool {
-            let doubt = "it cannot run in a transaction or as one query, so a tool may reject it";
-            self.hint(&file.path, doubt);
+            let difference =
+                "it cannot run in a transaction or as one query, so a tool may reject it";
+            self.note_difference_to_tool(&file.path, difference);
         }
         result
     }
@@ -189,7 +191,7 @@ impl<'a> SqlFileRunner<'a> {
         // libpq's variables keeps its meaning.
         let directory = psql::quote_argument(&file.path.with_file_name("").to_string_lossy());
         let script = [format!(r"\cd {directory} \\ ").as_bytes(), &file.sql].concat();
-        crate::block_on(psql::run(command, script, SCRIPT_TIMEOUT)).map(drop)
+        crate::block_on(psql::run_script(command, script, SCRIPT_TIMEOUT)).map(drop)
     }
 
     fn query(&mut self, query: &str) -> Result<String> {
@@ -212,10 +214,10 @@ impl<'a> SqlFileRunner<'a> {
         command
     }
 
-    fn explain(&self, file: &SqlFile, mut error: Error) -> Error {
+    fn add_file_to_error(&self, file: &SqlFile, mut error: Error) -> Error {
         let message = error.to_string();
-        if version_table::is_missing(&message) {
-            error = error.help(version_table::VERSION_TABLE_HELP);
+        if version_table::is_missing_table_error(&message) {
+            error = error.with_help(version_table::VERSION_TABLE_HELP);
         }
 
         let noun = match self.purpose {
@@ -223,10 +225,10 @@ impl<'a> SqlFileRunner<'a> {
             FilePurpose::Fixture => "fixture",
         };
         let mut headline = format!("the {noun} `{}` failed", file.path.display());
-        if let Some(line) = quoted_line(&message, &String::from_utf8_lossy(&file.sql)) {
+        if let Some(line) = find_quoted_line(&message, &String::from_utf8_lossy(&file.sql)) {
             headline += &format!(" in line {line}");
         }
-        error.below(headline)
+        error.with_headline(headline)
     }
 }
 
@@ -239,7 +241,7 @@ fn needs_commits(error: &Error) -> bool {
 
 /// Finds the line of `script` that an error quotes. The server counts lines from the start of the
 /// statement instead.
-fn quoted_line(error: &str, script: &str) -> Option<usize> {
+fn find_quoted_line(error: &str, script: &str) -> Option<usize> {
     let line = error.lines().find(|line| line.starts_with("LINE "))?;
     let (_, quoted) = line.split_once(": ")?;
     let quoted = quoted.trim_matches(['.', ' ']);
@@ -259,7 +261,7 @@ mod tests {
     fn a_quoted_line_is_found_if_it_is_unique() {
         let error = "ERROR:  no type\nLINE 2:   item txet\n   ^";
         let script = "SELECT 1;\n\nCREATE TABLE t (\n\titem txet\n);\n";
-        assert_eq!(quoted_line(error, script), Some(4));
-        assert_eq!(quoted_line(error, &script.repeat(2)), None);
+        assert_eq!(find_quoted_line(error, script), Some(4));
+        assert_eq!(find_quoted_line(error, &script.repeat(2)), None);
     }
 }

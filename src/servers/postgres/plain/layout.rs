@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::order::{self, number};
+use super::order::{self, leading_number};
 use crate::servers::error::{Error, ErrorKind, Result};
 
 const LAYOUT_HELP: &str = "run your own tool with `migrate_with`, or pass each SQL file by itself";
@@ -10,23 +10,23 @@ const LAYOUT_HELP: &str = "run your own tool with `migrate_with`, or pass each S
 /// The endings of numbered files that may lie beside the migrations.
 const HARMLESS_SUFFIXES: &[&str] = &[".sql", ".md", ".txt", ".conf", ".bak", ".orig", "~"];
 
-pub(super) fn refusal(path: &Path, why: &str) -> Error {
+pub(super) fn refusal_error(path: &Path, why: &str) -> Error {
     ErrorKind::Migration.error(format!("cannot apply `{}`: {why}", path.display()))
 }
 
 /// Returns the paths of the migrations, relative to `directory`.
-pub(super) fn migrations(directory: &Path) -> Result<Vec<String>> {
-    let siblings = names(directory)?;
+pub(super) fn list_migrations(directory: &Path) -> Result<Vec<String>> {
+    let siblings = visible_names(directory)?;
     let mut found = Vec::new();
     for name in &siblings {
-        found.extend(migration(directory, name, &siblings)?);
+        found.extend(migration_of_entry(directory, name, &siblings)?);
     }
     if found.is_empty() {
         let text = format!(
             "`{}` has no migrations: no `*.sql` and no `*/up.sql`",
             directory.display()
         );
-        return Err(ErrorKind::Migration.error(text).help(LAYOUT_HELP));
+        return Err(ErrorKind::Migration.error(text).with_help(LAYOUT_HELP));
     }
 
     order::sort(&mut found);
@@ -34,13 +34,13 @@ pub(super) fn migrations(directory: &Path) -> Result<Vec<String>> {
 }
 
 /// Returns the file that one entry of `directory` contributes, if any.
-fn migration(directory: &Path, name: &str, siblings: &[String]) -> Result<Option<String>> {
+fn migration_of_entry(directory: &Path, name: &str, siblings: &[String]) -> Result<Option<String>> {
     let path = directory.join(name);
-    let is_numbered = !number(name).is_empty();
-    let refused = |why: &str| Err(refusal(&path, why).help(LAYOUT_HELP));
+    let is_numbered = !leading_number(name).is_empty();
+    let refused = |why: &str| Err(refusal_error(&path, why).with_help(LAYOUT_HELP));
 
     if path.is_dir() {
-        let inner = names(&path)?;
+        let inner = visible_names(&path)?;
         let is_migration = |file: &&String| matches!(file.as_str(), "up.sql" | "migration.sql");
         if let Some(file) = inner.iter().find(is_migration) {
             return Ok(Some(format!("{name}/{file}")));
@@ -48,7 +48,7 @@ fn migration(directory: &Path, name: &str, siblings: &[String]) -> Result<Option
         if (is_numbered && !inner.is_empty()) || has_sql(&path)? {
             return refused("it has no `up.sql`");
         }
-    } else if is_up(name, siblings) {
+    } else if is_up_migration(name, siblings) {
         if needs_flyway(name) {
             return refused("it is a baseline or a callback of Flyway");
         }
@@ -60,7 +60,7 @@ fn migration(directory: &Path, name: &str, siblings: &[String]) -> Result<Option
 }
 
 /// The names in a directory, without the hidden ones.
-fn names(directory: &Path) -> Result<Vec<String>> {
+fn visible_names(directory: &Path) -> Result<Vec<String>> {
     let unreadable = |error| Error::file("read", directory, error);
     let mut names = Vec::new();
     for entry in directory.read_dir().map_err(unreadable)? {
@@ -72,9 +72,9 @@ fn names(directory: &Path) -> Result<Vec<String>> {
 }
 
 fn has_sql(directory: &Path) -> Result<bool> {
-    for name in &names(directory)? {
+    for name in &visible_names(directory)? {
         let entry = directory.join(name);
-        if is_up(name, &[]) || (entry.is_dir() && has_sql(&entry)?) {
+        if is_up_migration(name, &[]) || (entry.is_dir() && has_sql(&entry)?) {
             return Ok(true);
         }
     }
@@ -86,7 +86,7 @@ fn ends_with(name: &str, endings: &[&str]) -> bool {
     endings.iter().any(|ending| name.ends_with(ending))
 }
 
-fn is_up(name: &str, siblings: &[String]) -> bool {
+fn is_up_migration(name: &str, siblings: &[String]) -> bool {
     let lower = name.to_ascii_lowercase();
     let is_down = lower == "down.sql"
         || lower.contains(".undo.")
@@ -114,8 +114,9 @@ fn is_down_of_a_pair(name: &str, siblings: &[String]) -> bool {
 
 /// `U1` undoes `V1` in Flyway. In refinery, it is a migration with a number of its own.
 fn is_undo_of_flyway(name: &str, siblings: &[String]) -> bool {
-    let is_undone = |other: &String| other.starts_with('V') && number(other) == number(name);
-    name.starts_with('U') && !number(name).is_empty() && siblings.iter().any(is_undone)
+    let is_undone =
+        |other: &String| other.starts_with('V') && leading_number(other) == leading_number(name);
+    name.starts_with('U') && !leading_number(name).is_empty() && siblings.iter().any(is_undone)
 }
 
 fn needs_flyway(name: &str) -> bool {
@@ -145,7 +146,7 @@ mod tests {
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, "").unwrap();
         }
-        migrations(&root)
+        list_migrations(&root)
     }
 
     #[test]

@@ -34,7 +34,7 @@ pub(super) fn outline(sql: &str) -> ScriptOutline<'_> {
     let mut current = None;
     let mut offset = 0;
     while offset < sql.len() {
-        let Some((token, length)) = token(&sql.as_bytes()[offset..]) else {
+        let Some((token, length)) = next_token(&sql.as_bytes()[offset..]) else {
             outline.is_more_than_sql = true;
             break;
         };
@@ -59,24 +59,24 @@ pub(super) fn outline(sql: &str) -> ScriptOutline<'_> {
 }
 
 /// Returns the first token and its length, or `None` if that token has no end.
-fn token(sql: &[u8]) -> Option<(SqlToken, usize)> {
+fn next_token(sql: &[u8]) -> Option<(SqlToken, usize)> {
     Some(match sql {
         [b';', ..] => (SqlToken::Semicolon, 1),
         [b'\\', ..] => (SqlToken::Backslash, 1),
         [b'-', b'-', ..] => (
             SqlToken::Other,
-            prefix(sql, |it| !matches!(it, b'\n' | b'\r')),
+            prefix_length(sql, |it| !matches!(it, b'\n' | b'\r')),
         ),
-        [b'/', b'*', ..] => (SqlToken::Enclosed, block_comment(sql)?),
-        [b'e', b'\'', ..] => (SqlToken::Enclosed, 1 + quoted(&sql[1..], true)?),
-        [b'\'' | b'"', ..] => (SqlToken::Enclosed, quoted(sql, false)?),
+        [b'/', b'*', ..] => (SqlToken::Enclosed, block_comment_length(sql)?),
+        [b'e', b'\'', ..] => (SqlToken::Enclosed, 1 + quoted_length(&sql[1..], true)?),
+        [b'\'' | b'"', ..] => (SqlToken::Enclosed, quoted_length(sql, false)?),
         [b'$', ..] => match dollar_tag(sql) {
-            Some(tag) => (SqlToken::Enclosed, dollar_quoted(sql, tag)?),
+            Some(tag) => (SqlToken::Enclosed, dollar_quoted_length(sql, tag)?),
             None => (SqlToken::Other, 1),
         },
         [first, ..] if is_letter(*first) => {
             let continues = |byte| is_letter(byte) || matches!(byte, b'0'..=b'9' | b'$' | b'.');
-            (SqlToken::Word, prefix(sql, continues))
+            (SqlToken::Word, prefix_length(sql, continues))
         }
         _ => (SqlToken::Other, 1),
     })
@@ -87,12 +87,12 @@ fn is_letter(byte: u8) -> bool {
 }
 
 /// Counts the leading bytes that are `accepted`.
-fn prefix(sql: &[u8], accepted: impl Fn(u8) -> bool) -> usize {
+fn prefix_length(sql: &[u8], accepted: impl Fn(u8) -> bool) -> usize {
     let end = sql.iter().position(|byte| !accepted(*byte));
     end.unwrap_or(sql.len())
 }
 
-fn quoted(sql: &[u8], has_escapes: bool) -> Option<usize> {
+fn quoted_length(sql: &[u8], has_escapes: bool) -> Option<usize> {
     let quote = sql[0];
     let mut length = 1;
     loop {
@@ -106,7 +106,7 @@ fn quoted(sql: &[u8], has_escapes: bool) -> Option<usize> {
     }
 }
 
-fn block_comment(sql: &[u8]) -> Option<usize> {
+fn block_comment_length(sql: &[u8]) -> Option<usize> {
     let mut depth = 1_usize;
     let mut length = 2;
     while depth > 0 {
@@ -126,12 +126,12 @@ fn block_comment(sql: &[u8]) -> Option<usize> {
 
 /// Returns the `$$` or `$name$` with which `sql` begins.
 fn dollar_tag(sql: &[u8]) -> Option<&[u8]> {
-    let name = prefix(&sql[1..], |byte| is_letter(byte) || byte.is_ascii_digit());
+    let name = prefix_length(&sql[1..], |byte| is_letter(byte) || byte.is_ascii_digit());
     let tag = sql.get(..name + 2)?;
     (tag.ends_with(b"$") && !tag[1].is_ascii_digit()).then_some(tag)
 }
 
-fn dollar_quoted(sql: &[u8], tag: &[u8]) -> Option<usize> {
+fn dollar_quoted_length(sql: &[u8], tag: &[u8]) -> Option<usize> {
     let end = (tag.len()..sql.len()).find(|at| sql[*at] == b'$' && sql[*at..].starts_with(tag))?;
     Some(end + tag.len())
 }

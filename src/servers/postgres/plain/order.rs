@@ -3,23 +3,29 @@
 /// Sorts by number, and then by name. Names without a number come last. Dated names then take each
 /// other's places in the order of their dates, because a longer time stamp is a larger number.
 pub(super) fn sort(names: &mut [String]) {
-    names.sort_by_cached_key(|name| (number(name).is_empty(), number(name), name.clone()));
+    names.sort_by_cached_key(|name| {
+        (
+            leading_number(name).is_empty(),
+            leading_number(name),
+            name.clone(),
+        )
+    });
 
-    let is_dated = |name: &String| stamp(name).is_some();
+    let is_dated = |name: &String| timestamp(name).is_some();
     let mut dated: Vec<String> = names.iter().filter(|it| is_dated(it)).cloned().collect();
     // sqlx does compare such files by their numbers.
     let suits_sqlx = |name: &String| !name.contains('/') && !leading_digits(name).contains('-');
     if dated.iter().all(suits_sqlx) {
         return;
     }
-    dated.sort_by_cached_key(|name| stamp(name));
+    dated.sort_by_cached_key(|name| timestamp(name));
     for (place, name) in names.iter_mut().filter(|it| is_dated(it)).zip(dated) {
         *place = name;
     }
 }
 
 /// The parts of the number with which a name begins.
-pub(super) fn number(name: &str) -> Vec<u128> {
+pub(super) fn leading_number(name: &str) -> Vec<u128> {
     // diesel has written its time stamps with and without hyphens, and may add a counter.
     let is_of_diesel = name.contains('/') && name.split('-').map(str::len).take(3).eq([4, 2, 2]);
     let name = name.replacen('-', "", if is_of_diesel { 3 } else { 0 });
@@ -37,7 +43,7 @@ fn leading_digits(name: &str) -> &str {
 }
 
 /// Returns `YYYYMMDDhhmmss` for a name that begins with a date.
-fn stamp(name: &str) -> Option<String> {
+fn timestamp(name: &str) -> Option<String> {
     let version = leading_digits(name);
     let groups: Vec<usize> = version.split('-').map(str::len).collect();
     if !version.starts_with("20") || !matches!(groups[..], [4, 2, 2, ..] | [(8..), ..]) {
@@ -52,33 +58,33 @@ fn stamp(name: &str) -> Option<String> {
 }
 
 /// Describes what a migration tool would treat differently in these sorted names.
-pub(super) fn doubts(names: &[String]) -> Vec<String> {
-    let mut doubts = Vec::new();
-    if let Some(name) = stray_file(names) {
-        doubts.push(format!("`{name}` runs, although a tool may ignore it"));
+pub(super) fn differences_to_tools(names: &[String]) -> Vec<String> {
+    let mut differences = Vec::new();
+    if let Some(name) = find_stray_file(names) {
+        differences.push(format!("`{name}` runs, although a tool may ignore it"));
     }
     if let Some([first, second]) = names
         .windows(2)
         .find(|it| have_equal_versions(&it[0], &it[1]))
     {
-        doubts.push(format!(
+        differences.push(format!(
             "`{first}` and `{second}` both run, although a tool may refuse their equal versions"
         ));
     }
     if let Some([first, second]) = names.windows(2).find(|it| are_reversed(&it[0], &it[1])) {
-        doubts.push(format!(
+        differences.push(format!(
             "`{first}` runs before `{second}`, because its number is smaller"
         ));
     }
-    doubts
+    differences
 }
 
 /// Finds a file among directories, or an entry without a number among numbered ones.
-fn stray_file(names: &[String]) -> Option<&String> {
+fn find_stray_file(names: &[String]) -> Option<&String> {
     let has_directories = names.iter().any(|name| name.contains('/'));
-    let has_numbers = names.iter().any(|name| !number(name).is_empty());
+    let has_numbers = names.iter().any(|name| !leading_number(name).is_empty());
     // Flyway's repeatable migrations have no number.
-    let lacks_number = |name: &str| number(name).is_empty() && !name.starts_with("R__");
+    let lacks_number = |name: &str| leading_number(name).is_empty() && !name.starts_with("R__");
     names.iter().find(|name| {
         let is_loose = has_directories && !name.contains('/');
         is_loose || has_numbers && lacks_number(name)
@@ -86,12 +92,12 @@ fn stray_file(names: &[String]) -> Option<&String> {
 }
 
 fn have_equal_versions(first: &str, second: &str) -> bool {
-    !number(first).is_empty() && version(first) == version(second)
+    !leading_number(first).is_empty() && version_number(first) == version_number(second)
 }
 
-/// Like [`number`], but without the digits that begin a word, as in `7_2fa.sql`.
-fn version(name: &str) -> Vec<u128> {
-    let mut parts = number(name);
+/// Like [`leading_number`], but without the digits that begin a word, as in `7_2fa.sql`.
+fn version_number(name: &str) -> Vec<u128> {
+    let mut parts = leading_number(name);
     let before_words = name.split(char::is_alphabetic).next().unwrap_or_default();
     if parts.len() > 1 && before_words.ends_with(|c: char| c.is_ascii_digit()) {
         parts.pop();
@@ -107,7 +113,7 @@ fn are_reversed(first: &str, second: &str) -> bool {
     };
     let versions = text(first)
         .zip(text(second))
-        .or_else(|| stamp(first).zip(stamp(second)));
+        .or_else(|| timestamp(first).zip(timestamp(second)));
     versions.is_some_and(|(first, second)| first > second)
 }
 
@@ -152,7 +158,12 @@ mod tests {
             ("02_b.sql 2_2fa.sql", "equal versions"),
             ("20240201_b.sql 20240101120000_a.sql", "number is smaller"),
         ] {
-            assert!(doubts(&names(list)).concat().contains(expected), "{list}");
+            assert!(
+                differences_to_tools(&names(list))
+                    .concat()
+                    .contains(expected),
+                "{list}"
+            );
         }
         for list in [
             "a.sql b.sql",
@@ -160,7 +171,7 @@ mod tests {
             "V1_1__a.sql V1_2__a.sql R__a.sql",
             "2024-01-01_a/up.sql 2024-01-02_a/up.sql",
         ] {
-            assert_eq!(doubts(&names(list)), [""; 0]);
+            assert_eq!(differences_to_tools(&names(list)), [""; 0]);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Reads from the text of an SQL file how it must run.
 
 use super::lexer::{self, StatementOutline};
-use super::sections::comment;
+use super::sections::comment_text;
 
 /// The markers of the tools that send the statements of a file one by one: goose and sql-migrate.
 const SEPARATE_STATEMENT_MARKERS: [&str; 2] =
@@ -21,10 +21,10 @@ pub(super) struct ScriptProperties {
 
 /// `sql` must be in lower case. `is_marked_elsewhere` says that another file turns its transaction
 /// off.
-pub(super) fn properties(sql: &str, is_marked_elsewhere: bool) -> ScriptProperties {
+pub(super) fn analyze(sql: &str, is_marked_elsewhere: bool) -> ScriptProperties {
     let outline = lexer::outline(sql);
     let any = |test: fn(&StatementOutline<'_>) -> bool| outline.statements.iter().any(test);
-    let comments: Vec<&str> = sql.lines().filter_map(comment).collect();
+    let comments: Vec<&str> = sql.lines().filter_map(comment_text).collect();
     let has_marker = |marker: &str| comments.iter().any(|text| text.starts_with(marker));
 
     // sqlx, diesel and dbmate send a file as one query. The server runs a query with several
@@ -114,7 +114,7 @@ struct ScriptWord {
 
 /// Splits at white space and semicolons, and drops line comments. The end of a block comment counts
 /// as a semicolon, and so does the start of the file.
-fn words(sql: &str) -> Vec<ScriptWord> {
+fn split_words(sql: &str) -> Vec<ScriptWord> {
     let spaced = format!(";{sql}").replace("*/", ";").replace(';', " ; ");
     let mut words = Vec::new();
     for (line, text) in (1..).zip(spaced.lines()) {
@@ -128,16 +128,16 @@ fn words(sql: &str) -> Vec<ScriptWord> {
 
 fn has_commit(sql: &str) -> bool {
     let is_commit = |pair: &[ScriptWord]| pair[0].text == ";" && pair[1].text == "commit";
-    sql.contains("commit") && words(sql).windows(2).any(is_commit)
+    sql.contains("commit") && split_words(sql).windows(2).any(is_commit)
 }
 
 /// Says why `sql`, which is in lower case, must not run. This catches accidents, and is no guard
 /// against intent.
-pub(super) fn refusal(sql: &str, is_existing: bool) -> Option<String> {
+pub(super) fn reason_to_refuse(sql: &str, is_existing: bool) -> Option<String> {
     if !sql.contains(r"\c") && !sql.contains("database") {
         return None;
     }
-    let words = words(sql);
+    let words = split_words(sql);
     for index in 1..words.len() {
         let ScriptWord { text, line } = &words[index];
         if matches!(text.as_str(), r"\c" | r"\connect") {
@@ -185,10 +185,10 @@ mod tests {
             "create temp table t () on\ncommit drop;",
             "a;\n-- no-transaction would be wrong here",
         ] {
-            assert!(properties(sql, false).in_transaction, "{sql}");
+            assert!(analyze(sql, false).in_transaction, "{sql}");
         }
         for sql in ["begin; commit;", "/* a */ commit", "\n--no-transaction"] {
-            assert!(!properties(sql, false).in_transaction, "{sql}");
+            assert!(!analyze(sql, false).in_transaction, "{sql}");
         }
     }
 
@@ -202,16 +202,16 @@ mod tests {
             ("commit;", true),
         ] {
             let sql = format!("{before}create unique index concurrently on t (a);");
-            assert_eq!(properties(&sql, false).fails_in_its_tool, fails, "{sql}");
+            assert_eq!(analyze(&sql, false).fails_in_its_tool, fails, "{sql}");
         }
     }
 
     #[test]
     fn the_body_of_a_block_counts() {
-        assert!(properties("do $$ begin a; commit; end $$", false).fails_in_its_tool);
-        assert!(!properties("begin; do $$ a $$; commit", false).fails_in_its_tool);
-        assert!(properties("do $$ set local app.a=1 $$", false).needs_own_process);
-        assert!(!properties("update t set a=u.b from u", false).needs_own_process);
+        assert!(analyze("do $$ begin a; commit; end $$", false).fails_in_its_tool);
+        assert!(!analyze("begin; do $$ a $$; commit", false).fails_in_its_tool);
+        assert!(analyze("do $$ set local app.a=1 $$", false).needs_own_process);
+        assert!(!analyze("update t set a=u.b from u", false).needs_own_process);
     }
 
     #[test]
@@ -226,22 +226,22 @@ mod tests {
             ("set search_path = public", false),
             ("set local search_path = app", false),
         ] {
-            assert_eq!(properties(sql, false).sets_search_path, is_left, "{sql}");
+            assert_eq!(analyze(sql, false).sets_search_path, is_left, "{sql}");
         }
     }
 
     #[test]
     fn a_migration_stays_in_its_database() {
         for sql in [r"\c app", r"select 1;\connect app"] {
-            assert!(refusal(sql, false).is_some(), "{sql}");
+            assert!(reason_to_refuse(sql, false).is_some(), "{sql}");
         }
         for sql in [
             "\\restrict a\ndrop database if exists dev;",
             "create\ndatabase \"a\"",
             "begin alter database a",
         ] {
-            assert!(refusal(sql, true).is_some(), "{sql}");
-            assert_eq!(refusal(sql, false), None, "{sql}");
+            assert!(reason_to_refuse(sql, true).is_some(), "{sql}");
+            assert_eq!(reason_to_refuse(sql, false), None, "{sql}");
         }
         for sql in [
             r"\copy t",
@@ -249,7 +249,7 @@ mod tests {
             "execute 'alter database ' || a",
             "'may drop database a'",
         ] {
-            assert_eq!(refusal(sql, true), None, "{sql}");
+            assert_eq!(reason_to_refuse(sql, true), None, "{sql}");
         }
     }
 }

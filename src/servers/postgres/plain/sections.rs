@@ -22,11 +22,11 @@ pub(super) struct UpSection {
     /// The lines of the down section are empty, so that the others keep their numbers.
     pub(super) sql: Vec<u8>,
     /// The number of a line that hides statements as a down marker, but may be a comment.
-    pub(super) doubtful_marker: Option<usize>,
+    pub(super) ambiguous_marker: Option<usize>,
 }
 
 /// Returns the text of a line that is only a comment.
-pub(super) fn comment(line: &str) -> Option<&str> {
+pub(super) fn comment_text(line: &str) -> Option<&str> {
     let text = line.trim_start().strip_prefix("--")?;
     Some(text.trim_matches(['-', ':', ' ', '\t', '\r', '\n']))
 }
@@ -35,7 +35,7 @@ pub(super) fn up_section(file: &[u8]) -> UpSection {
     let text = String::from_utf8_lossy(file).to_ascii_lowercase();
     let mut section = UpSection {
         sql: file.to_vec(),
-        doubtful_marker: None,
+        ambiguous_marker: None,
     };
     if !text.contains("down") && !text.contains(TERN_DIVIDER) {
         return section;
@@ -59,7 +59,7 @@ pub(super) fn up_section(file: &[u8]) -> UpSection {
         };
         section.sql.push(b'\n');
         if !is_certain && source.lines[index].is_code {
-            section.doubtful_marker = Some(number);
+            section.ambiguous_marker = Some(number);
         }
     }
     section
@@ -87,7 +87,7 @@ impl<'a> MigrationSource<'a> {
         let mut lines = Vec::new();
         let mut offset = 0;
         for line in text.split_inclusive('\n') {
-            let comment = comment(line);
+            let comment = comment_text(line);
             let is_code = comment.is_none() && !line.trim().is_empty();
             lines.push(SourceLine {
                 offset,
@@ -112,13 +112,14 @@ impl<'a> MigrationSource<'a> {
         let is_up = |line: &SourceLine<'_>| line.comment.is_some_and(|text| text.starts_with(up));
         let first_up = self.lines.iter().position(is_up);
         if text.starts_with(up) {
-            return (first_up == Some(index) || is_exactly(text, up)).then_some(SectionMarker::Up);
+            return (first_up == Some(index) || is_only_marker(text, up))
+                .then_some(SectionMarker::Up);
         }
 
         let up_section = first_up.and_then(|first_up| self.lines.get(first_up..index));
         let follows_up_section = up_section.is_some_and(|it| it.iter().any(|line| line.is_code));
         let is_in_words = (up, down) == NODE_PG_MIGRATE_MARKERS;
-        let is_exact = is_exactly(text, down);
+        let is_exact = is_only_marker(text, down);
 
         let is_marker = if first_up.is_some() && !is_in_words {
             // These tools read lines, and know no quotes.
@@ -183,7 +184,7 @@ impl<'a> MigrationSource<'a> {
 }
 
 /// Whether a comment has nothing but `marker` and an option of its tool.
-fn is_exactly(comment: &str, marker: &str) -> bool {
+fn is_only_marker(comment: &str, marker: &str) -> bool {
     let option = comment.strip_prefix(marker).map(str::trim);
     matches!(
         option,
@@ -203,7 +204,7 @@ mod tests {
 
     #[test]
     fn no_statement_is_hidden_in_silence_without_the_markers_of_a_tool() {
-        for (file, doubtful_marker) in [
+        for (file, ambiguous_marker) in [
             (
                 "-- migrate:up\nmake;\n-- migrate:down transaction:false\nundo;",
                 None,
@@ -240,7 +241,7 @@ mod tests {
             let section = up_section(file.as_bytes());
             let sql = String::from_utf8(section.sql).unwrap();
             assert!(sql.contains("make") && !sql.contains("undo"), "{file}");
-            assert_eq!(section.doubtful_marker, doubtful_marker, "{file}");
+            assert_eq!(section.ambiguous_marker, ambiguous_marker, "{file}");
         }
     }
 

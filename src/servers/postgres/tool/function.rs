@@ -75,7 +75,7 @@ impl ErasedTool {
         let text = format!("{subject} failed: {why}");
         let error = ErrorKind::Migration.error(text);
         if why.contains("role ") && why.contains("already exists") {
-            return Err(error.help(
+            return Err(error.with_help(
                 "roles belong to the whole server, and another template or run may have created \
                  this one; create it only if it is missing",
             ));
@@ -84,7 +84,9 @@ impl ErasedTool {
     }
 
     fn of_function<Form: 'static, F: MigrationFunction<Form>>(function: F) -> Self {
-        let run = move |url: &DatabaseUrl, _| function.call(url.complete(), ok_value::judge);
+        let run = move |url: &DatabaseUrl, _| {
+            function.call(url.to_string_with_password(), ok_value::judge)
+        };
         Self {
             name: type_name::<F>().to_owned(),
             identity: identity::of_function::<F>(),
@@ -270,7 +272,7 @@ impl MigrationTool<Command> for &Command {
                     options = options.env_var(name, EnvValue::Remove);
                 }
             }
-            let output = crate::block_on(crate::run(connected(options, &url)));
+            let output = crate::block_on(crate::run(with_database_variables(options, &url)));
             match output {
                 Ok(_) => ToolVerdict::Succeeded,
                 Err(error) => ToolVerdict::Failed(error.to_string()),
@@ -300,7 +302,7 @@ impl MigrationTool<Command> for Command {
 }
 
 /// Lets a command find and reach the database at `url`.
-fn connected(mut options: StartOptions, url: &DatabaseUrl) -> StartOptions {
+fn with_database_variables(mut options: StartOptions, url: &DatabaseUrl) -> StartOptions {
     if !url.host.parse().is_ok_and(is_in_test_network) {
         options = options.network(None);
     }
@@ -308,7 +310,7 @@ fn connected(mut options: StartOptions, url: &DatabaseUrl) -> StartOptions {
         options = options.env_var(name, value);
     }
     options
-        .env_var("DATABASE_URL", url.complete())
+        .env_var("DATABASE_URL", url.to_string_with_password())
         .env_var("PGHOST", url.host.as_str())
         .env_var("PGPORT", url.port().to_string())
         .env_var("PGUSER", url.user.as_str())

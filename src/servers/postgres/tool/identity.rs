@@ -31,7 +31,7 @@ pub(super) fn of_function<F: 'static>() -> Option<u64> {
             .ancestors()
             .find_map(|it| fs::read_to_string(it.join(file)).ok())
     };
-    if let Some(definition) = definition(path, &executable, &dep_info, read) {
+    if let Some(definition) = find_definition(path, &executable, &dep_info, read) {
         return Some(hash((directory, definition)));
     }
     // Separate doc tests all have this crate name, and so their types have equal ids.
@@ -41,7 +41,7 @@ pub(super) fn of_function<F: 'static>() -> Option<u64> {
 
 /// Returns the source file and the name of the function `path`, if it is at the top level of a
 /// module file of `executable`. `dep_info` is rustc's list of the sources of that executable.
-fn definition<'a>(
+fn find_definition<'a>(
     path: &'a str,
     executable: &Path,
     dep_info: &str,
@@ -75,7 +75,9 @@ fn definition<'a>(
         let is_outermost = *source == outermost_file;
         let is_inner = source.starts_with(root.with_file_name(outermost))
             && source.extension() == Some("rs".as_ref());
-        if (is_outermost || is_inner) && leaves_module(&read(source)?, outermost, is_outermost) {
+        if (is_outermost || is_inner)
+            && refers_outside_module(&read(source)?, outermost, is_outermost)
+        {
             return None;
         }
     }
@@ -83,7 +85,7 @@ fn definition<'a>(
 }
 
 /// Whether a file of the top-level `module` may mean something else in another crate.
-fn leaves_module(code: &str, module: &str, is_outermost: bool) -> bool {
+fn refers_outside_module(code: &str, module: &str, is_outermost: bool) -> bool {
     let code = code.replace(&format!("crate::{module}::"), "");
     let parent = if is_outermost {
         "super::"
@@ -119,7 +121,7 @@ mod tests {
         let dep_info = "deps/a-1f: tests/a.rs tests/common/mod.rs tests/common/db.rs\n\n\
                         tests/a.rs:\ntests/common/mod.rs:\ntests/common/db.rs:\n";
         let with_code = |path, code: &str| {
-            definition(path, Path::new("deps/a-1f"), dep_info, |_| {
+            find_definition(path, Path::new("deps/a-1f"), dep_info, |_| {
                 Some(code.to_owned())
             })
         };

@@ -55,10 +55,10 @@ impl ToolOffer {
         };
         let is_withdrawn = Arc::clone(&offer.is_withdrawn);
         let scope = crate::scope();
-        blocking::spawn(move || {
+        blocking::spawn_thread(move || {
             let _entered = scope.as_ref().map(Scope::enter);
             // After an error, the shared function sees its connection close.
-            let _ = serve(listener, &tool, client, &is_withdrawn);
+            let _ = run_tool_on_request(listener, &tool, client, &is_withdrawn);
         })
         .map_err(failed)?;
         Ok(Some(offer))
@@ -73,7 +73,7 @@ impl Drop for ToolOffer {
     }
 }
 
-fn serve(
+fn run_tool_on_request(
     listener: UnixListener,
     tool: &ErasedTool,
     client: PsqlProgram,
@@ -81,21 +81,24 @@ fn serve(
 ) -> io::Result<()> {
     let (stream, _) = listener.accept()?;
     drop(listener);
-    let url = exchange::receive(&stream)?;
+    let url = exchange::receive_message(&stream)?;
     let url = DatabaseUrl::parse(&url, &["postgres", "postgresql"]).map_err(io::Error::other)?;
 
     match tool.run(&client.connected_to(url)) {
-        Ok(()) => exchange::reply(&stream, Ok(String::new())),
+        Ok(()) => exchange::send_reply(&stream, Ok(String::new())),
         // The end of its test may have killed the tool, so another test gets a turn.
         Err(_) if is_withdrawn.load(Ordering::SeqCst) => Ok(()),
-        Err(error) => exchange::reply(&stream, Err(error)),
+        Err(error) => exchange::send_reply(&stream, Err(error)),
     }
 }
 
 /// Asks the test that listens on `socket` to run its tool, and blocks until the tool has ended.
-pub(in crate::servers) fn ask_for_run(socket: &Path, url: &DatabaseUrl) -> Result<ToolAttempt<()>> {
+pub(in crate::servers) fn request_tool_run(
+    socket: &Path,
+    url: &DatabaseUrl,
+) -> Result<ToolAttempt<()>> {
     // The time limit of the shared function covers this wait.
-    let ask = |stream| exchange::ask(&stream, &url.complete(), None);
+    let ask = |stream| exchange::send_request(&stream, &url.to_string_with_password(), None);
     match UnixStream::connect(socket).and_then(ask) {
         Ok(reply) => reply.map(|_| ToolAttempt::Done(())),
         Err(_) => Ok(ToolAttempt::Abandoned),
