@@ -21,6 +21,7 @@ mod policies;
 mod process;
 mod psql;
 mod reclaim;
+mod role_hints;
 mod server;
 mod session;
 mod side_effects;

@@ -44,7 +44,8 @@ pub fn postgres() -> Postgres {
 /// Tests and migrations log in as that superuser, unless you set an [`owner`](Self::owner). Roles
 /// belong to the whole server, so a migration's `ALTER ROLE` also applies to the tests with other
 /// migrations. A line on standard error names such a change of a role's settings, attributes or
-/// memberships. With [`start`](Self::start), it reaches no other test.
+/// memberships, but not a new role or the memberships of a superuser. With [`start`](Self::start),
+/// it reaches no other test.
 ///
 /// # The cache
 /// The result of `initdb` is kept in `peer-initdb`, below `XDG_CACHE_HOME` or `~/.cache`: about

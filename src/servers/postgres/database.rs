@@ -12,7 +12,7 @@ use super::gate::ConnectionGate;
 use super::mark::DatabaseMark;
 use super::psql::{DatabaseLogins, PsqlLogin};
 use super::side_effects::ServerSnapshot;
-use super::{dump, name, policies, statements, version_table};
+use super::{dump, name, policies, role_hints, statements, version_table};
 use crate::servers::error::{Error, ErrorKind, WithKind, print_note};
 use crate::servers::hold::HandleCount;
 
@@ -102,12 +102,21 @@ impl Database {
             crate::comment(format!("database: {}", database.name));
         }
         crate::claim_output(database.name());
+
+        let server = server.clone();
+        let role = database.user().to_owned();
+        let before_dump = move || {
+            gate.reopen();
+            if let Some(settings) = role_hints::describe_role_settings(&server, &role) {
+                crate::comment(settings);
+            }
+        };
         dump::register_dump(
             psql,
             &database.name,
             database.source.lacks_versions,
             is_dumped,
-            Some(gate),
+            before_dump,
         );
         Ok(database)
     }
@@ -365,14 +374,19 @@ impl Database {
     /// Fails if the server cannot be reached, at the first statement that fails, or after ten
     /// minutes.
     pub async fn sql(&self, text: impl AsRef<str>) -> Result<String, Error> {
-        match self.login.sql(text.as_ref()).await {
-            Err(error)
-                if self.source.lacks_versions
-                    && version_table::is_missing_table_error(&error.to_string()) =>
-            {
-                Err(error.with_help(version_table::VERSION_TABLE_HELP))
+        let result = self.login.sql(text.as_ref()).await;
+        result.map_err(|error| self.explain(error))
+    }
+
+    fn explain(&self, error: Error) -> Error {
+        if self.source.lacks_versions && version_table::is_missing_table_error(&error.to_string()) {
+            return error.with_help(version_table::VERSION_TABLE_HELP);
+        }
+        match &self.source.owner {
+            Some(owner) if owner != self.user() => {
+                role_hints::explain_superuser_error(error, &self.login, owner)
             }
-            result => result,
+            _ => error,
         }
     }
 

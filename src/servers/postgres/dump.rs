@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::gate::ConnectionGate;
 use super::psql::PsqlLogin;
 use super::version_table;
 use crate::servers::blocking;
@@ -15,14 +14,13 @@ const MAX_DUMP_BYTES: usize = 16 << 20;
 const DUMP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Dumps `database` if the calling test fails. The report's command loads it into a new database,
-/// whose name is derived from `name`. `is_dumped` is set once there is a dump. Only a database on
-/// a shared server has a `gate`.
+/// whose name is derived from `name`. `is_dumped` is set once there is a dump.
 pub(super) fn register_dump(
     database: PsqlLogin,
     name: &str,
     lacks_versions: bool,
     is_dumped: Arc<AtomicBool>,
-    gate: Option<ConnectionGate>,
+    before_dump: impl Fn() + Send + Sync + 'static,
 ) {
     // The original may still be on the server into which the user loads the dump.
     let copy = name.strip_prefix("peer_").unwrap_or(name);
@@ -34,9 +32,7 @@ pub(super) fn register_dump(
         &format!("{copy}.sql"),
         &load_command,
         move || -> Result<_> {
-            if let Some(gate) = &gate {
-                gate.reopen();
-            }
+            before_dump();
             let dump = pg_dump(&database)?;
             is_dumped.store(true, Ordering::Relaxed);
             if lacks_versions

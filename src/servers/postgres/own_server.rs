@@ -33,7 +33,7 @@ pub(super) async fn start(
             &name,
             data.lacks_versions && is_complete,
             Arc::default(),
-            None,
+            || (),
         );
     }
 

@@ -28,12 +28,14 @@ pub(super) async fn provide_on_shared_server(server: ServerAdmin, role: String) 
     // The server would log a refused `CREATE ROLE` with its password.
     let rights = server.sql(rights_query(&role)).await?;
     if rights == "cannot create" {
-        let text = format!("the user `{}` lacks `CREATEROLE`", server.psql.url.user);
-        return Err(explain(
-            ErrorKind::Database.error(text),
-            &server.psql,
-            &role,
-        ));
+        let user = &server.psql.url.user;
+        let text = format!("cannot create the role `{role}`: the user `{user}` lacks `CREATEROLE`");
+        let help = format!(
+            "run `ALTER ROLE {} CREATEROLE`, or make `{role}` the user of `{}`",
+            quote_identifier(user),
+            existing::URL_VARIABLE
+        );
+        return Err(ErrorKind::Database.error(text).with_help(&help));
     }
     if rights == "can create" {
         let created = server.sql(create_script(&server.psql, &role)).await;

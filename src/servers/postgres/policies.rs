@@ -52,8 +52,8 @@ fn note(role: &str, rows: &str) -> Option<String> {
          `.as_superuser()` after the migrations"
     };
     Some(format!(
-        "the row level security of {list} does not apply to the tests, because their role \
-         `{role}` {reason}"
+        "the row level security of {list} does not apply to the tests and their migrations, because \
+         their role `{role}` {reason}"
     ))
 }
 

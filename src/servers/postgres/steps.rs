@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::name::hash;
 use super::psql::{DatabaseLogins, PsqlLogin, PsqlProgram};
 use super::tool::{ErasedTool, ToolAttempt, ToolOffer, request_tool_run};
-use super::{plain, slow_step};
+use super::{plain, role_hints, slow_step};
 use crate::Scope;
 use crate::servers::blocking::run_on_thread;
 use crate::servers::error::{ErrorKind, Result, print_note};
@@ -40,17 +40,6 @@ enum SharedAction {
     Tool { socket: PathBuf },
     Fixtures(Vec<PathBuf>),
 }
-
-/// How the server says that a role lacks a right.
-const MISSING_RIGHT_MESSAGES: [&str; 7] = [
-    "permission denied",
-    "must be superuser",
-    "must be owner",
-    "must be member",
-    "must be able to SET ROLE",
-    "must have admin option",
-    "row-level security",
-];
 
 /// Divides the steps of a builder by where they run.
 #[derive(Default)]
@@ -208,7 +197,7 @@ impl StepAction {
     }
 }
 
-/// Runs a step with its role. If that is the owner and lacks a right, the error says what to write.
+/// Runs a step with its role. If that role lacks a right, the error says what to write.
 fn run_as<T>(
     logins: &DatabaseLogins,
     as_superuser: bool,
@@ -217,28 +206,12 @@ fn run_as<T>(
     let Some(owner) = &logins.owner else {
         return step(&logins.superuser);
     };
-    let database = if as_superuser {
-        logins.seeing_all_rows()
+    if as_superuser {
+        step(&logins.seeing_all_rows())
+            .map_err(|error| role_hints::explain_superuser_error(error, &logins.superuser, owner))
     } else {
-        logins.of_test()
-    };
-
-    step(&database).map_err(|error| {
-        let message = error.to_string();
-        // A tool's error may have a backslash before each quote.
-        let owner_exists = format!("role \"{owner}\" already exists");
-        if message.replace("\\\"", "\"").contains(&owner_exists) {
-            return error.with_help("the option `owner` creates this role before the first step");
-        }
-        let lacks_right = MISSING_RIGHT_MESSAGES.iter().any(|it| message.contains(it));
-        if lacks_right && !as_superuser {
-            return error.with_help(&format!(
-                "this step runs as the ordinary role `{owner}`; if it needs a superuser, write \
-                 `.as_superuser()` after it"
-            ));
-        }
-        error
-    })
+        step(&logins.of_test()).map_err(|error| role_hints::explain_step_of_owner(error, owner))
+    }
 }
 
 fn migrate(database: &PsqlLogin, paths: &[PathBuf]) -> Result<AppliedSteps> {

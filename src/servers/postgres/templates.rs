@@ -4,10 +4,10 @@ use super::admin::ServerAdmin;
 use super::database::{Database, DatabaseSource, Template};
 use super::locale::{self, Locale};
 use super::name::hash;
-use super::owner;
 use super::psql::PsqlProgram;
 use super::steps::{self, SetupPlan, SetupStep, SharedStep, ToolSharing};
 use super::tool::ToolAttempt;
+use super::{owner, role_hints};
 use crate::servers::error::{ErrorKind, Result, WithKind, print_note};
 
 /// Creates the calling test's database. `locale` is only for an existing server.
@@ -120,6 +120,12 @@ async fn template(
     }
     database.snapshot_server().await?;
     let attempt = steps::apply_shared_steps(steps, database.logins()).await;
+    let attempt = attempt.map_err(|error| {
+        match role_hints::describe_role_settings(&server, database.user()) {
+            Some(settings) => error.with_help(&settings),
+            None => error,
+        }
+    });
     // Steps that have failed may have changed a role, too.
     database.note_effects_of_schema().await;
     let ToolAttempt::Done(applied) = attempt? else {

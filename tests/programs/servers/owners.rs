@@ -217,6 +217,26 @@ async fn a_change_of_a_role_gets_one_note() {
 }
 
 #[peer_test(timetrap = "off")]
+async fn a_failure_names_the_settings_that_an_earlier_run_gave_its_role() -> peer::Result {
+    let server = postgres().setting("fsync", "off").start().await?;
+    let folder = Folder::new();
+    let run = |way: &str, sql: &str| {
+        let mut test = dumping(driven_with(way, sql), &folder);
+        whole_run(test.env("PEER_POSTGRES_URL", server.url()))
+    };
+    let hint = "`ALTER ROLE` has set `search_path` for the role `postgres`";
+
+    let unrelated = run("in the test", "typo").failed().text();
+    assert!(!unrelated.contains("ALTER ROLE"), "{unrelated}");
+
+    run("files", "ALTER ROLE CURRENT_USER SET search_path = app").passed();
+    for way in ["files", "in the test"] {
+        run(way, "CREATE TABLE users ()").failed().says(&[hint]);
+    }
+    Ok(())
+}
+
+#[peer_test(timetrap = "off")]
 async fn a_dump_has_the_rows_that_a_policy_hides() -> peer::Result {
     let folder = Folder::new();
     let mut test = dumping(driven_with("files", &format!("{NOTES}{FORCE}")), &folder);
@@ -315,7 +335,10 @@ async fn a_user_with_too_few_rights_fails_the_test_and_leaves_nothing() -> peer:
     assert_eq!(leftovers(&server).await, before);
 
     let cannot_see = run(&url_of("ordinary")).failed();
-    cannot_see.says(&["would be affected by row-level security"]);
+    cannot_see.says(&[
+        "would be affected by row-level security",
+        "name a superuser",
+    ]);
     assert!(!server.output().join("\n").contains("hush"));
     Ok(())
 }

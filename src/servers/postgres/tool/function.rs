@@ -27,7 +27,8 @@ use crate::{EnvValue, StartOptions};
 /// as from `spawn_blocking` or `timeout`. `peer` cannot examine a failure that lies deeper, as in a
 /// `Vec<ExitStatus>`, a third `Result` or an inner `anyhow::Result<ExitStatus>`, and does not wait
 /// for a `Child` or a `JoinHandle`. The test that runs such a function gets a
-/// [warning](crate::Warning::Setup). Any other value counts as a success, even `false` or a number.
+/// [warning](crate::Warning::Setup). So does `Ok(false)`, and an `Option<i32>` other than
+/// `Some(0)`, which may be an exit code. Any other value counts as a success, even a number.
 ///
 /// The compiler infers `Form`. Other crates cannot implement this trait.
 #[diagnostic::on_unimplemented(
@@ -63,9 +64,8 @@ impl ErasedTool {
             Ok(ToolVerdict::Succeeded) => return Ok(()),
             Ok(ToolVerdict::Unknown { type_name }) => {
                 crate::warn(format!(
-                    "{subject} may have failed: `peer` cannot examine the `{type_name}` that it \
-                     has returned inside `Ok`; check that value in the function, and return \
-                     `Ok(())`"
+                    "{subject} may have failed: `peer` cannot tell whether the `{type_name}` inside \
+                     its `Ok` means success; check that value in the function, and return `Ok(())`"
                 ));
                 return Ok(());
             }

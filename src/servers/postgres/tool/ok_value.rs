@@ -43,7 +43,7 @@ const KNOWN_TYPES: [fn(&dyn Any) -> Option<ToolVerdict>; 8] = [
 pub(super) enum ToolVerdict {
     Succeeded,
     Failed(String),
-    /// A value of this type may hold a failure, but cannot be examined.
+    /// A value of this type may or may not stand for a failure.
     Unknown {
         type_name: &'static str,
     },
@@ -57,6 +57,10 @@ pub(super) fn judge<T: 'static>(value: T) -> ToolVerdict {
     }
 
     let type_name = type_name::<T>();
+    if may_be_failed_status(&value) {
+        return ToolVerdict::Unknown { type_name };
+    }
+
     let mut unexamined = type_name;
     if let Some(parameters) = type_name.strip_prefix(RESULT_TYPE) {
         if is_err(&value) {
@@ -72,6 +76,13 @@ pub(super) fn judge<T: 'static>(value: T) -> ToolVerdict {
         return ToolVerdict::Unknown { type_name };
     }
     ToolVerdict::Succeeded
+}
+
+/// Whether the value is what `success` or `code` returns for a failed `ExitStatus`.
+fn may_be_failed_status(value: &dyn Any) -> bool {
+    let is_false = value.downcast_ref::<bool>() == Some(&false);
+    let code = value.downcast_ref::<Option<i32>>();
+    is_false || code.is_some_and(|code| *code != Some(0))
 }
 
 /// Whether a `Result` with unknown parameters is an `Err`. The discriminants of two types can be
@@ -196,6 +207,8 @@ mod tests {
     #[test]
     fn other_values_are_a_success() {
         assert_eq!(judge(Connection), ToolVerdict::Succeeded);
+        assert_eq!(judge(true), ToolVerdict::Succeeded);
+        assert_eq!(judge(Some(0)), ToolVerdict::Succeeded);
         assert_eq!(judge(None::<u8>), ToolVerdict::Succeeded);
         assert_eq!(judge(vec!["1_users"]), ToolVerdict::Succeeded);
     }
@@ -205,7 +218,13 @@ mod tests {
         let twice_nested: Result<Result<u8, ParseIntError>, ()> = Ok("x".parse());
         let statuses = vec![shell("exit 1").status().unwrap()];
         let thread = std::thread::spawn(|| ());
-        for verdict in [judge(twice_nested), judge(statuses), judge(thread)] {
+        for verdict in [
+            judge(twice_nested),
+            judge(statuses),
+            judge(thread),
+            judge(false),
+            judge(Some(1)),
+        ] {
             assert!(
                 matches!(verdict, ToolVerdict::Unknown { .. }),
                 "{verdict:?}"
