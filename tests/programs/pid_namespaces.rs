@@ -2,33 +2,17 @@
 
 use std::fs::{self, File};
 use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, SystemTime};
 
 use peer::prelude::*;
 use rustix::fs::XattrFlags;
-use support::installed::{installed, skip_unavailable};
+use support::namespaces::in_pid_namespace;
 use support::*;
 
 const LAST_WORDS: &str = "reached its end";
-
-/// Returns a command that runs `program` as the first process of a new pid namespace.
-fn in_pid_namespace(program: &Path) -> Command {
-    let unshare = || {
-        let mut unshare = command(installed("unshare", "util-linux"));
-        unshare.args(["--map-root-user", "--pid", "--kill-child", "--mount-proc"]);
-        unshare
-    };
-    if run(unshare().arg("true")).code != Some(0) {
-        skip_unavailable("this machine forbids pid namespaces");
-    }
-
-    let mut command = unshare();
-    command.arg(program);
-    command
-}
 
 /// Returns the value that a run has printed as `name=value`.
 fn printed(ran: &Ran, name: &str) -> String {
