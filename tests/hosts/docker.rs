@@ -6,9 +6,10 @@ use peer::prelude::*;
 use support::installed::installed;
 use support::*;
 
+use crate::bystanders::{OldDirectories, build_dir, turn_into_old_build};
 use crate::kills::{self, Origin};
 use crate::machine::wrap;
-use crate::survivors::drive;
+use crate::survivors::{drive, select};
 use crate::{checks, placed};
 
 /// An image without a file.
@@ -125,9 +126,15 @@ struct Bystander(String);
 
 impl Bystander {
     fn start(image: &str) -> Self {
+        Self::start_with(image, &[])
+    }
+
+    fn start_with(image: &str, flags: &[&str]) -> Self {
         let name = peer::random_name("bystander");
         let created = Command::new("docker")
-            .args(["create", "--name", &name, image, "/none"])
+            .arg("create")
+            .args(flags)
+            .args(["--name", &name, image, "/none"])
             .output()
             .unwrap();
         assert!(created.status.success(), "{created:?}");
@@ -240,6 +247,54 @@ mod in_docker {
             origin.kill();
             assert_eq!(list(), "", "after `docker {action}`");
         }
+        Ok(())
+    }
+
+    #[peer_test(timetrap = "3m")]
+    async fn a_container_with_the_same_name_or_labels_stays(image: &Image) -> peer::Result {
+        let namesake = Bystander::start(&image.tag);
+        let args = ["--network=none", "--name", &namesake.0];
+        let refused = run(&mut drive("failures::driven", &image.name(), &args));
+        refused.failed().says(&["already in use"]);
+        assert!(namesake.is_there());
+
+        let (label, list) = labelled();
+        let args = ["--network=none", "--rm=false", &label];
+        let origin = Origin::spawn(&image.name(), &args, |command| command)?.started();
+        // After `docker commit`, each container of the new image has the labels of the old one.
+        let format = r#"--format=--label=peer.host={{index .Config.Labels "peer.host"}}"#;
+        let same_label = docker(&["inspect", format, list().trim()]);
+        let copy = Bystander::start_with(&image.tag, &[&same_label]);
+
+        assert_eq!(origin.kill().stderr, "");
+        assert_eq!(list(), "");
+        assert!(copy.is_there());
+        Ok(())
+    }
+
+    #[peer_test(timetrap = "3m")]
+    async fn only_unused_portable_copies_are_removed(image: &Image) -> peer::Result {
+        // Outside cargo's target directory, an executable has its copies in `TMPDIR`.
+        let place = Folder::new();
+        copy_program(&std::env::current_exe()?, &place.path("origin"));
+        let origin = |test| {
+            let command = Command::new(place.path("origin"));
+            let mut command = select(command, test, &image.name(), &["--network=none"]);
+            without_harness(&mut command).env("TMPDIR", place.path(""));
+            command
+        };
+        let uid = rustix::process::geteuid().as_raw();
+        let copies = place.path(&format!("peer-copies-{uid}"));
+
+        let running = Origin::spawn_command(origin("kills::driven"))?.started();
+        let copy = std::fs::read_dir(&copies)?.next().unwrap()?.path();
+        let in_use = turn_into_old_build(&copy)?;
+        let old = OldDirectories::create(|id| build_dir(&copies, id))?;
+
+        run(&mut origin("failures::driven")).passed();
+        running.kill();
+        old.assert_only_abandoned_is_gone();
+        assert!(in_use.join("node").exists());
         Ok(())
     }
 

@@ -57,7 +57,13 @@ impl Origin {
             host,
             args,
         );
-        set(without_harness(&mut command))
+        set(without_harness(&mut command));
+        Self::spawn_command(command)
+    }
+
+    /// Spawns a command that runs the test [`driven`].
+    pub(crate) fn spawn_command(mut command: Command) -> peer::Result<Self> {
+        command
             .arg("--nocapture")
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());

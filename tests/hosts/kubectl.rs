@@ -201,6 +201,36 @@ mod in_kubernetes {
     }
 
     #[peer_test(weight = 4)]
+    async fn a_failed_creation_deletes_only_a_pod_of_its_own(cluster: &Cluster) -> peer::Result {
+        let template = cluster.template("labels: {case: taken}", BUSYBOX)?;
+        let pods = || cluster.kubectl(&["get", "pods", "--selector=case=taken", "--output=name"]);
+        let fail_with = |creation: &str| -> peer::Result<Ran> {
+            let script = format!("test $1 != create || {{ {creation}; exit; }}");
+            let path = wrap_in(&cluster.path(), "kubectl", &script)?;
+            let ran = run(drive("failures::driven", &template, &[]).env("PATH", path));
+            Ok(ran.failed())
+        };
+
+        // The cluster has created the pod, but its answer is lost.
+        fail_with(r#"kubectl "$@" >/dev/null && echo "the answer is lost" >&2; false"#)?
+            .says(&["the answer is lost"]);
+        kills::becomes_empty(pods).await?;
+
+        // Another run is faster, with the same template and the same name.
+        let other_run = r#"manifest=$(cat)
+            echo "$manifest" | sed -E 's/[0-9a-f]{32}/other/' | kubectl "$@" >/dev/null
+            echo "$manifest" | kubectl "$@""#;
+        fail_with(other_run)?.says(&["AlreadyExists"]);
+        let deleted_at = "--output=jsonpath={..labels.case}{..deletionTimestamp}";
+        assert_eq!(
+            cluster.kubectl(&["get", "pods", "--selector=case=taken", deleted_at]),
+            "taken"
+        );
+        cluster.kubectl(&["delete", "pods", "--selector=case=taken", "--now"]);
+        Ok(())
+    }
+
+    #[peer_test(weight = 4)]
     async fn a_failed_deletion_is_reported(cluster: &Cluster) -> peer::Result {
         let path = wrap_in(
             &cluster.path(),

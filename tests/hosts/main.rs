@@ -12,6 +12,7 @@
 )]
 
 mod addresses;
+mod bystanders;
 mod checks;
 mod cut;
 mod docker;

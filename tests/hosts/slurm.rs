@@ -162,6 +162,36 @@ mod in_slurm {
     }
 
     #[peer_test]
+    async fn jobs_with_similar_names_stay(slurm: &Slurm) -> peer::Result {
+        let client = |program: &str, args: &[&str]| {
+            let mut command = command(program);
+            run(command.args(args).env("SLURM_CONF", slurm.configuration())).passed()
+        };
+        let origin = Origin::spawn("srun", &["--comment=own"], |it| {
+            it.env("SLURM_CONF", slurm.configuration())
+        })?
+        .started();
+
+        let own = slurm.jobs("own").trim().to_owned();
+        let similar = [own[.."peer-01234567".len()].to_owned(), own + "0"];
+        for name in &similar {
+            let flags = ["--hold", "--comment=similar", "--wrap=true"];
+            client("sbatch", &[&flags[..], &["--job-name", name]].concat());
+        }
+
+        // Without its `srun`, the job is cancelled by its name.
+        assert_ne!(origin.kill_clients("srun"), 0);
+        origin.kill();
+        kills::becomes_empty(|| slurm.jobs("own")).await?;
+        let left = slurm.jobs("similar");
+        for name in &similar {
+            assert!(left.split_whitespace().any(|job| job == name), "{left}");
+            client("scancel", &["--name", name]);
+        }
+        Ok(())
+    }
+
+    #[peer_test]
     async fn a_failed_cancellation_is_reported(slurm: &Slurm) -> peer::Result {
         let path = wrap("scancel", "set -- --none-such")?;
         let origin = Origin::spawn("srun", &[], |it| {

@@ -9,6 +9,7 @@ use support::installed::installed;
 use support::sshd::needs_root;
 use support::*;
 
+use crate::bystanders::mark_name;
 use crate::checks;
 
 /// A host with an empty cache. `script` changes the host, and runs `"$@"`.
@@ -33,7 +34,7 @@ fn library() -> peer::Result<String> {
 }
 
 #[remote]
-fn folder() -> PathBuf {
+pub(crate) fn folder() -> PathBuf {
     std::env::current_exe()
         .unwrap()
         .parent()
@@ -45,7 +46,10 @@ fn folder() -> PathBuf {
 async fn a_host_that_has_the_libraries_gets_only_the_compressed_executable() -> peer::Result {
     installed("zstd", "zstd");
     let peer = ct_peer!({ on: host("tee received | \"$@\"")? }).await?;
-    assert_eq!(fs::read_dir(peer.call(folder, ()).await?)?.count(), 1);
+    let build = peer.call(folder, ()).await?;
+    let is_mark = |entry: &fs::DirEntry| entry.file_name() == *mark_name(&build);
+    let files = fs::read_dir(&build)?.flatten();
+    assert_eq!(files.filter(|entry| !is_mark(entry)).count(), 1);
     let received = fs::metadata(priv_dir()?.join("received"))?.len();
     let whole = fs::metadata(std::env::current_exe()?)?.len();
     assert!(received < whole / 2, "{received} of {whole} bytes");
@@ -135,6 +139,7 @@ async fn the_cache_evicts_by_age_and_size_and_keeps_builds_in_use() -> peer::Res
         for (number, (minutes, size, _)) in builds.iter().enumerate() {
             fs::create_dir_all(folder(number))?;
             fs::File::create(folder(number).join("node"))?.set_len(*size)?;
+            fs::File::create(folder(number).join(mark_name(&folder(number))))?;
             let used = std::time::SystemTime::now() - Duration::from_secs(minutes * 60);
             fs::File::open(folder(number))?.set_modified(used)?;
         }

@@ -9,6 +9,7 @@ mod incoming_file;
 mod launcher;
 mod multiplexer;
 mod network;
+mod ownership_mark;
 mod portable_copy;
 mod programs;
 mod registry;

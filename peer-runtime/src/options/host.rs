@@ -203,8 +203,9 @@ impl Host {
     ///   the cache in `/tmp`. The cache must allow execution. If both machines have `zstd`, the
     ///   copy is sent compressed.
     /// - Each new copy removes the copies that were unused for a week, and the oldest ones beyond
-    ///   2 GiB. A copy that any machine has used in the last ten minutes stays, so machines can
-    ///   share a home directory.
+    ///   2 GiB. A copy stays while a test runs from it, and for ten minutes after any machine has
+    ///   used it, so machines can share a home directory. Only folders with the mark of `peer` are
+    ///   removed, and only if the host has `flock`.
     /// - The directories of tests are in `/tmp`, or in `TMPDIR`. If that file system is `noexec`,
     ///   your own server runs from the cache.
     /// - A directory is removed when its test ends, except for the `own_dir` of a failed test. If
@@ -240,7 +241,7 @@ impl Host {
     /// | `peer` adds | notes |
     /// |---|---|
     /// | `--interactive`, `--rm`, `--log-driver=none`, `--name`, `--hostname`, `--label=peer=NODE` | Your arguments override them. |
-    /// | `--label=peer.host=ID` | `peer` removes the container by this label, also with `--rm=false`. |
+    /// | `--label=peer.host=TOKEN` | `peer` removes only the container that has this random token and its original name, also with `--rm=false`. |
     /// | a read-only mount at `/peer-portable` | It contains the test executable. Under SELinux, it gets the shared label (`z`). |
     /// | a tmpfs at `/peer-tmp` | `peer` uses it if `/tmp` is read-only or `noexec`. |
     ///
@@ -308,8 +309,9 @@ impl Host {
     ///
     /// - The manifest describes one pod, whose container needs a command that keeps it running. Its
     ///   path is relative to the working directory of the test, which under cargo is the package.
-    /// - Each pod gets a random name in place of `metadata.name`, and the label `peer`. The peer
-    ///   runs in the first container, or in that of the annotation
+    /// - Each pod gets a random name in place of `metadata.name`, and the label `peer`. Its
+    ///   label `peer.host` is a random token, and `peer` deletes only a pod that has it.
+    /// - The peer runs in the first container, or in that of the annotation
     ///   `kubectl.kubernetes.io/default-container`.
     /// - `args` can have only flags that all commands of `kubectl` accept, such as `--context` and
     ///   `--namespace`.

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use peer_node::diag::error::Error;
 
-use super::flags;
+use super::{NewHostId, flags, random_host_name};
 use crate::hosts::wire::{FALLBACK_TEMP_DIR, PORTABLE_RELAY_FLAG};
 use crate::options::Host;
 use crate::os;
@@ -38,7 +38,7 @@ pub(super) fn run_args(
     host: &Host,
     image: &OsStr,
     folder: &Path,
-    container_name: &str,
+    id: &NewHostId,
     peer_name: &str,
 ) -> Vec<OsString> {
     let mut args: Vec<OsString> = ["run", "--interactive", "--rm", "--log-driver=none"]
@@ -46,16 +46,16 @@ pub(super) fn run_args(
         .into();
     args.extend([
         format!("--label=peer={peer_name}").into(),
-        format!("--name={container_name}").into(),
+        format!("--name={}", id.name).into(),
     ]);
-    if let Some(host_name) = choose_host_name(host, container_name) {
+    if let Some(host_name) = choose_host_name(host, id) {
         args.push(format!("--hostname={host_name}").into());
     }
 
     // The user's arguments override the defaults above, because the last value of a flag wins.
     args.extend(host.args.iter().cloned());
 
-    args.push(format!("--label=peer.host={container_name}").into());
+    args.push(format!("--label=peer.host={}", id.token).into());
     args.push(format!("--tmpfs={FALLBACK_TEMP_DIR}:exec,mode=1777").into());
     let has_selinux = Path::new("/sys/fs/selinux/enforce").exists();
     args.push(mount_flag(folder, has_selinux));
@@ -77,10 +77,13 @@ pub(super) fn run_args(
     args
 }
 
+/// Returns the name that the user's arguments give to the container.
+pub(super) fn given_name(host: &Host) -> Option<&str> {
+    flags::values(host, &["--name"]).pop()
+}
+
 /// Returns the host name for a container, or `None` if it must not get one.
-///
-/// The host name is the user's last `--name`, or `generated_name` if that is absent or too long.
-fn choose_host_name<'a>(host: &'a Host, generated_name: &'a str) -> Option<&'a str> {
+fn choose_host_name(host: &Host, id: &NewHostId) -> Option<String> {
     // Docker and Podman reject a host name if the container shares its network or its host name
     // with another container.
     let shares_network = flags::values(host, &["--network", "--net"])
@@ -91,9 +94,10 @@ fn choose_host_name<'a>(host: &'a Host, generated_name: &'a str) -> Option<&'a s
     }
 
     // Use the container's name as its host name, since container networks resolve container names.
-    match flags::values(host, &["--name"]).pop() {
-        Some(name) if name.len() <= MAX_HOST_NAME_BYTES => Some(name),
-        _ => Some(generated_name),
+    if id.name.len() <= MAX_HOST_NAME_BYTES {
+        Some(id.name.clone())
+    } else {
+        Some(random_host_name())
     }
 }
 

@@ -3,7 +3,10 @@
 image=$1 engine=$2
 shift
 
-list() { bounded "$engine" ps --all --quiet --filter "label=peer.host=$name"; }
+# Lists the container to remove.
+# Proof of ownership: it has both the name and the token. The name alone may have been taken before, and
+# `docker commit` passes the token on to other containers.
+list() { bounded "$engine" ps --all --quiet --filter "label=peer.host=$token" --filter "name=^/?$name\$"; }
 
 # Succeeds if there is no container. Otherwise tries to remove it.
 is_gone() {
@@ -29,7 +32,10 @@ clean_up() {
         if is_attached; then
             doubts=1
             # A client that still pulls the image has created nothing.
-            bounded "$engine" image inspect "$image" 2>/dev/null || { kill -KILL $!; status=137 doubts=8; }
+            if ! bounded "$engine" image inspect "$image" 2>/dev/null; then
+                is_attached && kill -KILL $!
+                status=137 doubts=8
+            fi
         fi
         if is_gone; then
             test "$doubts" -gt 0 || return 0

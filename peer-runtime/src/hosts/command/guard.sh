@@ -1,9 +1,10 @@
 # shellcheck shell=sh
 # The first part of each guard: a script on this machine that creates a container, a pod or a job, and removes it when
 # its client ends or SIGTERM arrives. The second part defines `clean_up`.
-# The arguments begin with the pid of the origin, and a name that no other host has.
-origin=$1 name=$2
-shift 2
+# The arguments begin with the pid of the origin, the name of the new host, and a random token that no other host has.
+# shellcheck disable=SC2034 # The second part uses the token.
+origin=$1 name=$2 token=$3
+shift 3
 # The exit status of the client, if it has ended by itself.
 status=
 
@@ -30,7 +31,10 @@ attach() {
     exit "$status"
 }
 
-is_attached() { test -z "$status" && kill -0 $! 2>/dev/null; }
+# Succeeds while the client runs. Check it right before each signal to the client.
+# Proof of ownership: the process is still a child of this shell. The shell may have reaped the client at any time, and
+# another process may then have its pid.
+is_attached() { test -z "$status" && grep -qsx "PPid:[[:space:]]*$$" "/proc/$!/status"; }
 
 bounded() { timeout -s KILL 10 "$@"; }
 

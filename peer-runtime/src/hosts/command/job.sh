@@ -1,6 +1,7 @@
 # shellcheck shell=sh disable=SC2154 # Follows guard.sh, which sets the variables.
 # Runs a Slurm job or job step. The arguments: the command line of `srun`.
 
+# Proof of ownership: the job belongs to the `srun` that is a child of this shell, or has the token in its name.
 clean_up() {
     # An `srun` that exits has ended its job.
     test "${status:-128}" -ge 128 || return 0

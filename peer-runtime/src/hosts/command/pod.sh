@@ -4,10 +4,19 @@ template=$1 script=$2
 shift 2
 created='' previous=''
 
+with_manifest() { printf %s "$manifest" | bounded kubectl "$@" --filename=- --ignore-not-found; }
+
+# Deletes the pod. The arguments: the flags of kubectl.
+# Proof of ownership: the pod has both the name and the token. A creation fails if another pod has the name, but it may
+# also fail after the cluster has created this one.
+delete_if_own() {
+    labels=$(with_manifest get "$@" --output=jsonpath='{..metadata.labels}') || return
+    case $labels in *"$token"*) with_manifest delete "$@" --now --wait=false ;; esac
+}
+
 clean_up() {
     for _ in 1 2 3 4; do
-        error=$(printf %s "$manifest" | bounded kubectl delete "$@" --filename=- --now --wait=false --ignore-not-found 2>&1) &&
-            return
+        error=$(delete_if_own "$@" 2>&1) && return
         # A creation that failed has said why.
         test -n "$created" || return 0
         sleep 0.5
@@ -18,7 +27,7 @@ clean_up() {
 render() { kubectl patch --local --filename="$template" --type=merge "$@"; }
 label=$(render "$@" --patch='{}' --output=jsonpath='{.metadata.labels.peer}') || exit
 manifest=$(render "$@" --output=json \
-    --patch="{\"metadata\": {\"name\": \"$name\", \"labels\": {\"peer\": \"${label:-$name}\"}}}") || exit
+    --patch="{\"metadata\": {\"name\": \"$name\", \"labels\": {\"peer\": \"${label:-$name}\", \"peer.host\": \"$token\"}}}") || exit
 # Quoted now, since a trap sees the arguments of the function that it interrupts.
 flags=$(for flag; do printf "'%s' " "$(printf %s "$flag" | sed "s/'/'\\\\''/g")"; done)
 trap 'eval "finish $flags"' EXIT

@@ -10,20 +10,28 @@ build=$cache/@BUILD@;
 (umask 077; mkdir -p "$build") || exit 126;
 # `stat` follows no link, which another user could change.
 test "$(stat -c %u "$cache")" = "$(id -u)" && test -O "$build" || { echo "another user owns $cache" >&2; exit 126; };
-touch "$build";
+# Marks the folder as a build, in the way of `hosts/relayed/ownership_mark.rs`. The relay inherits the lock.
+mark=$build/peer.@BUILD@.lock;
+touch "$build" "$mark";
+{ command exec 9<"$mark" && flock -s 9; } 2>/dev/null;
 
 unpack() { if test "$1" = zstd; then zstd -dc; else cat; fi; };
 
 # Removes the builds that were unused for a week, and the oldest ones beyond 2 GiB. A relay touches its build each
-# minute, since other machines may share the cache.
+# minute, since other machines may share the cache without sharing its locks.
+# Proof of ownership: the folder is no link, and has the mark for its own name. No relay holds the lock on that mark.
 evict() {
     total=0;
     ls -t "$cache" | grep -E "^[0-9a-f]{32}$" | while read -r old; do
+        old_mark=$cache/$old/peer.$old.lock;
+        test ! -L "$cache/$old" && test -f "$old_mark" || continue;
         for size in $(stat -c %s "$cache/$old"/* "$cache/$old"/*/* 2>/dev/null); do total=$((total + size / 1024)); done;
         if test "$total" -gt 2097152; then limit=600; else limit=604800; fi;
         used=$(stat -c %Y "$cache/$old" 2>/dev/null) || continue;
         # Both times are those of the file server.
-        test $(($(stat -c %Y "$build") - used)) -lt "$limit" || rm -rf "${cache:?}/$old";
+        test $(($(stat -c %Y "$build") - used)) -ge "$limit" || continue;
+        # On NFS, the folder becomes empty only when the mark is closed.
+        { flock -n 8 && rm -rf "${cache:?}/$old"/*; } 2>/dev/null 8>>"$old_mark" && rmdir "$cache/$old" 2>/dev/null;
     done;
 };
 

@@ -1,8 +1,8 @@
 //! A relay's temporary directory, which contains the directories of the nodes on its host.
 
 use std::collections::HashSet;
-use std::ffi::{OsStr, OsString};
-use std::fs::{self, File};
+use std::ffi::OsString;
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,11 +10,11 @@ use std::time::Duration;
 use peer_base::text::unique_name;
 use peer_base::util::name;
 use peer_base::util::timeouts::Deadline;
-use rustix::fs::FlockOperation::NonBlockingLockExclusive;
 use rustix::fs::{
-    AtFlags, CWD, StatVfsMountFlags, Timespec, Timestamps, UTIME_NOW, flock, statvfs, utimensat,
+    AtFlags, CWD, StatVfsMountFlags, Timespec, Timestamps, UTIME_NOW, statvfs, utimensat,
 };
 
+use super::ownership_mark::{self, OwnershipMark};
 use crate::hosts::wire::FALLBACK_TEMP_DIR;
 use crate::os::{self, secure_dir};
 use crate::resources;
@@ -28,8 +28,6 @@ const ABANDONED_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The prefix of a relay directory's name.
 const DIRECTORY_PREFIX: &str = "peer-relay-";
-/// The lock file in a relay's directory. The relay holds the lock for as long as it runs.
-const LOCK_FILE: &str = "lock";
 
 #[derive(Debug)]
 pub(super) struct RelayDirectory {
@@ -41,7 +39,7 @@ pub(super) struct RelayDirectory {
     is_clean_shutdown: bool,
     /// A separate directory for copied programs, used if this directory is on a `noexec` mount.
     programs: Option<Box<Self>>,
-    _lock: File,
+    mark: OwnershipMark,
 }
 
 impl RelayDirectory {
@@ -69,7 +67,7 @@ impl RelayDirectory {
 
     /// Creates and locks a new directory in `parent`, and removes those of dead relays there.
     fn create_in(parent: &Path) -> io::Result<Self> {
-        remove_abandoned(parent);
+        ownership_mark::remove_unused(parent, DIRECTORY_PREFIX, ABANDONED_AFTER);
 
         let path = loop {
             let path = parent.join(unique_name::random_name(
@@ -83,16 +81,14 @@ impl RelayDirectory {
             }
         };
 
-        let with_path = |error: io::Error| creation_error(&path, &error);
-        let lock = File::create(path.join(LOCK_FILE)).map_err(with_path)?;
-        flock(&lock, NonBlockingLockExclusive).map_err(|error| with_path(error.into()))?;
+        let mark = OwnershipMark::acquire(&path).map_err(|error| creation_error(&path, &error))?;
 
         Ok(Self {
             path,
             kept_subdirectories: HashSet::new(),
             is_clean_shutdown: false,
             programs: None,
-            _lock: lock,
+            mark,
         })
     }
 
@@ -115,15 +111,17 @@ impl RelayDirectory {
 
     /// Removes everything that is not marked to be kept. After a lost connection, the files are
     /// left for a later relay to remove.
+    ///
+    /// Proof of ownership: this relay has created the directory, under a name that was free.
     pub(super) fn clean_up(self) -> io::Result<()> {
         if let Some(programs) = &self.programs {
             resources::remove(&programs.path)?;
         }
 
-        let has_only_lock_file = fs::read_dir(&self.path)?
+        let has_only_mark = fs::read_dir(&self.path)?
             .flatten()
-            .all(|entry| entry.file_name() == OsStr::new(LOCK_FILE));
-        if !self.is_clean_shutdown && !has_only_lock_file {
+            .all(|entry| entry.path() == self.mark.path());
+        if !self.is_clean_shutdown && !has_only_mark {
             return Ok(());
         }
         if self.kept_subdirectories.is_empty() {
@@ -131,12 +129,11 @@ impl RelayDirectory {
         }
 
         for entry in fs::read_dir(&self.path)?.flatten() {
-            let name = entry.file_name();
-            if self.kept_subdirectories.contains(&name) {
+            if self.kept_subdirectories.contains(&entry.file_name()) {
                 continue;
             }
-            if name == LOCK_FILE {
-                // Without a lock file, no later relay takes the directory for abandoned.
+            if entry.path() == self.mark.path() {
+                // Without the mark, no later relay takes the directory for abandoned.
                 fs::remove_file(entry.path())?;
             } else {
                 resources::remove(&entry.path())?;
@@ -184,36 +181,4 @@ fn creation_error(path: &Path, error: &io::Error) -> io::Error {
         error.kind(),
         format!("cannot create `{}`: {error}", path.display()),
     )
-}
-
-/// Removes the directories of relays that were killed.
-fn remove_abandoned(parent: &Path) {
-    let Ok(entries) = fs::read_dir(parent) else {
-        return;
-    };
-    for entry in entries.flatten() {
-        let path = entry.path();
-        let is_relay_directory = entry
-            .file_name()
-            .to_string_lossy()
-            .starts_with(DIRECTORY_PREFIX);
-        if is_relay_directory && secure_dir::is_own(&path) && is_abandoned(&path) {
-            let _ = resources::remove(&path); // The next relay tries again.
-        }
-    }
-}
-
-/// Whether a relay's directory is old, and no relay holds its lock.
-fn is_abandoned(directory: &Path) -> bool {
-    let lock_path = directory.join(LOCK_FILE);
-    let Ok(modified) = lock_path.metadata().and_then(|lock| lock.modified()) else {
-        return false;
-    };
-
-    // Check the age first, because a new relay may not have locked its directory yet.
-    let is_old = modified.elapsed().is_ok_and(|age| age > ABANDONED_AFTER);
-    if !is_old {
-        return false;
-    }
-    File::open(&lock_path).is_ok_and(|lock| flock(&lock, NonBlockingLockExclusive).is_ok())
 }

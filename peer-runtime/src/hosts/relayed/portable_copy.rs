@@ -8,29 +8,33 @@
 //! The copy keeps its debug sections, because a node symbolizes the backtraces of its own panics.
 
 use std::ffi::{OsStr, OsString};
-use std::fs::{self, File, Permissions};
+use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use object::Endianness;
 use object::elf::{FileHeader64, PT_INTERP, ProgramHeader64};
 use object::read::elf::{FileHeader, ProgramHeader};
 use peer_base::text::unique_name;
+use peer_base::util::mutex::Mutex;
 
+use super::ownership_mark::{self, OwnershipMark};
 use crate::os::loader::{EXECUTABLE, LOADER, PORTABLE_SUFFIX};
 use crate::os::{self, processes, secure_dir};
 use crate::resources;
 
-/// How long a portable copy is kept after its last use. It cannot be removed at once, because a
-/// container of another test may still be running it.
+/// How long a portable copy is kept for later runs, after the last start of a container with it.
 const UNUSED_COPY_LIFETIME: Duration = Duration::from_secs(60 * 60);
 
 /// The permissions of the copy. It is readable and executable for everyone, because a container may
 /// run as any user.
 const COPY_MODE: u32 = 0o755;
+
+/// Keeps other processes from removing the copy that the containers of this process mount.
+static COPY_IN_USE: Mutex<Option<OwnershipMark>> = Mutex::new(None);
 
 /// Creates the portable copy that containers mount, unless an earlier run of the same build has
 /// created it. Returns its folder.
@@ -44,43 +48,45 @@ pub(super) fn create_or_reuse() -> io::Result<PathBuf> {
     secure_dir::create_or_open(&base)?;
 
     let folder = base.join(format!("{:032x}", os::build_id()));
-    if let Ok(existing) = File::open(&folder) {
-        // Mark the copy as used, so that `remove_old` keeps it.
-        existing.set_modified(SystemTime::now())?;
-        return Ok(folder);
+    if !folder.exists() {
+        ownership_mark::remove_unused(&base, "", UNUSED_COPY_LIFETIME);
+        create(&folder).map_err(|error| {
+            let message = format!("cannot create `{}`: {error}", folder.display());
+            io::Error::new(error.kind(), message)
+        })?;
     }
 
-    remove_old(&base);
-    // Write under another name and then rename, so that no process sees half a copy.
-    let unfinished = base.join(unique_name::random_name("new"));
-    fs::create_dir(&unfinished)?;
-    let created = write_files(&unfinished).and_then(|()| fs::rename(&unfinished, &folder));
-    if let Err(error) = created {
-        let _ = fs::remove_dir_all(&unfinished); // `remove_old` tries again.
-        // The error is harmless if another process has created the same copy in the meantime.
-        if !folder.join(EXECUTABLE).is_file() {
-            return Err(io::Error::new(
-                error.kind(),
-                format!("cannot create `{}`: {error}", folder.display()),
-            ));
-        }
-    }
+    let mark = OwnershipMark::acquire(&folder)?;
+    *COPY_IN_USE.lock() = Some(mark);
     Ok(folder)
 }
 
-/// Removes copies that no test has used for a while.
-fn remove_old(base: &Path) {
-    let Ok(entries) = fs::read_dir(base) else {
-        return;
+/// Writes the copy under another name and then renames it, so that no process sees half a copy.
+fn create(folder: &Path) -> io::Result<()> {
+    let unfinished = folder.with_file_name(unique_name::random_name("new"));
+    fs::create_dir(&unfinished)?;
+
+    let Err(error) = fill_and_rename(&unfinished, folder) else {
+        return Ok(());
     };
-    for entry in entries.flatten() {
-        if let Ok(last_use) = entry.metadata().and_then(|metadata| metadata.modified())
-            && let Ok(age) = last_use.elapsed()
-            && age > UNUSED_COPY_LIFETIME
-        {
-            let _ = fs::remove_dir_all(entry.path()); // A failure only wastes disk space.
-        }
+    // A failure only wastes disk space.
+    let _ = fs::remove_dir_all(&unfinished);
+
+    // The error is harmless if another process has created the same copy in the meantime.
+    if folder.join(EXECUTABLE).is_file() {
+        Ok(())
+    } else {
+        Err(error)
     }
+}
+
+fn fill_and_rename(unfinished: &Path, folder: &Path) -> io::Result<()> {
+    // If this process is killed, the mark lets a later one remove the unfinished copy.
+    let mark = OwnershipMark::acquire(unfinished)?;
+    write_files(unfinished)?;
+
+    fs::remove_file(mark.path())?;
+    fs::rename(unfinished, folder)
 }
 
 fn write_files(folder: &Path) -> io::Result<()> {
