@@ -2,7 +2,7 @@
 //! are.
 
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use peer::prelude::*;
@@ -125,6 +125,44 @@ async fn without_a_target_directory_the_cache_is_private() -> peer::Result {
     run(&mut start(&folder, "moved", "toy", "v1"))
         .failed()
         .says(&["is not a private directory", "XDG_CACHE_HOME"]);
+    Ok(())
+}
+
+#[peer_test(timetrap = "3m")]
+async fn only_a_checkout_of_a_killed_build_is_removed() -> peer::Result {
+    let folder = prepare("moved")?;
+    let cache = folder.path("a cache/peer-releases");
+    let checkouts = || {
+        let paths = std::fs::read_dir(&cache).unwrap().flatten();
+        let is_checkout = |path: &PathBuf| {
+            path.is_dir()
+                && path
+                    .file_name()
+                    .unwrap()
+                    .to_string_lossy()
+                    .contains("checkout")
+        };
+        Vec::from_iter(paths.map(|entry| entry.path()).filter(is_checkout))
+    };
+
+    // In place of cargo, this kills the build script.
+    write_program(&folder.path("killer"), "#!/bin/sh\nkill -KILL $PPID\n");
+    run(start(&folder, "moved", "toy", "v1").env("CARGO", folder.path("killer"))).failed();
+    let left = checkouts();
+    assert_eq!(left.len(), 1);
+    run(&mut start(&folder, "moved", "toy", "v1")).says(&["built v1 one sibling"]);
+    assert!(checkouts().is_empty());
+
+    let of_user = [left[0].join("thesis"), cache.join("lock")];
+    std::fs::create_dir(&left[0])?;
+    for file in &of_user {
+        std::fs::write(file, "text")?;
+    }
+    run(&mut start(&folder, "moved", "toy", "v2")).says(&["built v2 two sibling"]);
+    assert_eq!(checkouts(), left);
+    for file in &of_user {
+        assert_eq!(std::fs::read_to_string(file)?, "text");
+    }
     Ok(())
 }
 

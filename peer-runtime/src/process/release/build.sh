@@ -30,6 +30,20 @@ digest() { printf '%s\n' "$@" | sha256sum | cut -c -12; }
 folder=$cache/$commit-$(digest "$below" "$profile" "$CARGO_BUILD_TARGET" "$RUSTFLAGS" "$CARGO_ENCODED_RUSTFLAGS")
 work=$private/checkout-$(digest "$cache")
 
+# Creates the directory for the checkout, in place of the one that a killed build has left. Needs the lock `$work.lock`.
+# Proof of ownership: the directory is no link, and has the mark for its own name. If another has the name, the
+# checkout gets a longer one.
+create_work_directory() {
+    if test ! -L "$work" && test -f "$work/.peer.${work##*/}"; then rm -rf "$work"; fi
+    if test -e "$work" || test -L "$work"; then
+        work=$work-new
+        create_work_directory
+    else
+        mkdir "$work"
+        touch "$work/.peer.${work##*/}"
+    fi
+}
+
 # Links what is around the repository around its checkout, for `path = "../sibling"` and for cargo's configuration.
 link_surroundings() {
     inner=$top
@@ -92,14 +106,14 @@ build() {
 
 if ! test -x "$folder/$program"; then
     mkdir -p "$folder"
-    exec 9>"$cache/lock"
+    exec 9>>"$cache/lock"
     flock 9
     # Machines with a shared home can have the same path of the cache.
-    exec 8>"$work.lock"
+    exec 8>>"$work.lock"
     flock 8
 fi
 if ! test -x "$folder/$program"; then
-    rm -rf "$work"
+    create_work_directory
     trap 'rm -rf "$work"' EXIT
     link_surroundings
     check_out "$top" "$commit" "$work$top" >&2
