@@ -20,6 +20,7 @@ extern crate support;
 
 mod barrier;
 mod boot;
+mod bystanders;
 mod call;
 mod cluster;
 mod connection;

@@ -22,6 +22,7 @@ mod pid_namespaces;
 mod postgres;
 mod redis;
 mod releases;
+mod reused_pids;
 mod sbin;
 mod schema;
 mod servers;

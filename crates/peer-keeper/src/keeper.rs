@@ -162,6 +162,10 @@ impl WatchedOrigin {
         }
     }
 
+    /// Kills the origin.
+    ///
+    /// Proof of ownership: the handle refers to the parent of the keeper, and the origin's `Hello`
+    /// has confirmed that pid.
     fn kill(&self) -> io::Result<()> {
         self.handle.signal(Signal::KILL)
     }

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use peer_base::os;
+use peer_base::os::processes::{self, ProcessTableEntry};
 use peer_base::util::mutex::{Condvar, Mutex};
 use peer_base::util::timeouts::{
     CONDITION_POLL_INTERVAL, Deadline, HALT_FLUSH_TIMEOUT, SERVER_EXIT_TIMEOUT,
@@ -159,14 +160,11 @@ fn kill_rest_of_process_group() {
     }
 
     let own_pid = rustix::process::getpid();
-    let Ok(parent_group) = rustix::process::getpgid(rustix::process::getppid()) else {
+    let Some(parent_group) = rustix::process::getppid().and_then(processes::group_of) else {
         return;
     };
 
-    // The node kills its group only if it leads that group, whose id is then its own pid. Any other
-    // group may hold processes that it did not start.
-    let is_group_leader = rustix::process::getpgrp() == own_pid;
-    if !is_group_leader {
+    if !owns_process_group() {
         return;
     }
 
@@ -175,6 +173,32 @@ fn kill_rest_of_process_group() {
         // Fails if the group is empty.
         let _ = rustix::process::kill_process_group(own_pid, Signal::KILL);
     }
+}
+
+/// Whether this node may kill its process group.
+///
+/// Proof of ownership: the node leads the group, whose id is then its own pid, and no other process
+/// has joined it. None can join if the node also leads its session. Otherwise a shell may have put
+/// the other commands of a pipeline there, which have the same parent as the node.
+fn owns_process_group() -> bool {
+    let own_pid = rustix::process::getpid();
+    if processes::group_of(own_pid) != Some(own_pid) {
+        return false;
+    }
+    // For the leader of a group, this call changes nothing. It fails for the leader of a session.
+    let is_session_leader = rustix::process::setpgid(None, None).is_err();
+    if is_session_leader {
+        return true;
+    }
+
+    let Some(node) = ProcessTableEntry::read(std::process::id()) else {
+        return false;
+    };
+    !processes::all_pids()
+        .filter_map(ProcessTableEntry::read)
+        .any(|other| {
+            other.pid != node.pid && other.group == node.group && other.parent == node.parent
+        })
 }
 
 /// Registers `hook` to run when this node is stopped with `Shutdown::Graceful`. Hooks run in
@@ -319,8 +343,8 @@ fn wait_for_stop_plan(timeout: Duration) -> bool {
     })
 }
 
-/// Handles the loss of the control connection: ends this process and its whole process group at
-/// once.
+/// Handles the loss of the control connection: ends this process at once, with its process group
+/// if it owns that group.
 pub(crate) fn connection_lost() -> ! {
     if descriptors::are_closed() {
         // The server has closed the node's descriptors. Wait before exiting, because the server may
@@ -334,12 +358,10 @@ pub(crate) fn connection_lost() -> ! {
         }
     }
 
-    let own_pid = rustix::process::getpid();
-    let is_group_leader = rustix::process::getpgrp() == own_pid;
-    if is_group_leader {
+    if owns_process_group() {
         // This also kills the node itself. Its exit status does not matter, because the connection
         // is gone.
-        let _ = rustix::process::kill_process_group(own_pid, Signal::KILL);
+        let _ = rustix::process::kill_process_group(rustix::process::getpid(), Signal::KILL);
     }
     os::exit_now(CONNECTION_LOST_STATUS)
 }

@@ -95,6 +95,9 @@ impl Alarms {
     }
 
     /// Sends SIGALRM for each timer that is due.
+    ///
+    /// Proof of ownership: the process has set the timer itself, and its pid still has the same
+    /// start time.
     pub(crate) fn ring(&mut self, node_now: Nanos) {
         for (&pid, alarm) in &mut self.0 {
             if alarm
@@ -196,7 +199,29 @@ impl AlarmTimer {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::process::ExitStatusExt;
+    use std::process::Command;
+
     use super::*;
+
+    #[test]
+    fn a_later_process_with_the_same_pid_gets_no_alarm() {
+        let fatal_signal = |ticks_earlier: u64| {
+            let mut sleeper = Command::new("sleep").arg("1000").spawn().unwrap();
+            let alarm = ProcessAlarm {
+                process_start: process_start_time(sleeper.id()).map(|start| start - ticks_earlier),
+                timer: AlarmTimer::new(0, SECOND, 0),
+            };
+            Alarms([(sleeper.id(), alarm)].into()).ring(SECOND);
+
+            // Of two pending signals, the kernel delivers the one with the lower number first.
+            kill_process(checked_pid(sleeper.id()).unwrap(), Signal::TERM).unwrap();
+            sleeper.wait().unwrap().signal()
+        };
+
+        assert_eq!(fatal_signal(0), Some(Signal::ALARM.as_raw()));
+        assert_eq!(fatal_signal(1), Some(Signal::TERM.as_raw()));
+    }
 
     #[test]
     fn an_interval_keeps_its_phase_and_a_single_alarm_stops() {

@@ -471,6 +471,9 @@ impl Supervisor {
     /// the keeper can list them. The keeper adopts the exited processes of such a chain, and can
     /// read their process group id until it reaps them. Stopping that group also stops the process
     /// of the chain that is currently running.
+    ///
+    /// Proof of ownership: an orphan is in the group. A group lies within one session, and the
+    /// session of a peer's descendant has only descendants of that peer.
     fn stop_groups(&mut self, filter: OrphanFilter) {
         let keeper_group = rustix::process::getpgrp();
         let mut groups_to_skip = HashSet::from([keeper_group]);
@@ -484,8 +487,6 @@ impl Supervisor {
                 continue;
             }
 
-            // Signalling a whole group cannot affect another peer: each peer has a session of its
-            // own, so all processes of a group descend from the same peer.
             if filter.selects(pid, &mut self.orphan_tracker) {
                 groups_to_skip.insert(group);
                 // Ignore errors: the group may be empty, or belong to another user.
@@ -688,13 +689,17 @@ impl Zombie {
 
 fn process_group_of(pid: u32) -> Option<Pid> {
     let pid = tree::checked_pid(pid).ok()?;
-    rustix::process::getpgid(Some(pid)).ok()
+    os::processes::group_of(pid)
 }
 
 fn event_message(tag: ProcessTag, event: ProcessEvent) -> FromKeeper {
     FromKeeper::Process { tag, event }
 }
 
+/// Kills the process group of a spawned child.
+///
+/// Proof of ownership: the child is not reaped yet, so no other group can have its pid as an id.
+/// The child leads a session, so only its descendants can join the group.
 fn kill_group(leader: u32) {
     if let Ok(group) = tree::checked_pid(leader) {
         // The group may be empty.
@@ -702,8 +707,9 @@ fn kill_group(leader: u32) {
     }
 }
 
-/// Signals a child. The child must not have been reaped yet, which guarantees that its pid has not
-/// been reused.
+/// Signals a child.
+///
+/// Proof of ownership: the child is not reaped yet, so no other process can have its pid.
 fn signal_child(pid: u32, signal: Signal) {
     if let Ok(pid) = tree::checked_pid(pid) {
         // This fails for another user's process. The wait for that process to exit then times out.

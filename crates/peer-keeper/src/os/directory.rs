@@ -7,7 +7,8 @@ use std::path::Path;
 
 use crate::os::secure_dir;
 
-/// Removes a directory recursively, including subdirectories that lack write permission.
+/// Removes a directory recursively, including subdirectories that lack write permission. It
+/// follows no link. The caller must have a proof that the directory is its own.
 pub fn remove(path: &Path) -> io::Result<()> {
     let result = match fs::remove_dir_all(path) {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {

@@ -36,6 +36,9 @@ pub fn list() -> Vec<SegmentRow> {
 
 /// Removes those of `segments` that still exist, and that no process keeps attached. It may wait
 /// briefly for a segment whose creator is gone.
+///
+/// Proof of ownership: the caller has seen the creator of each segment as a descendant of a peer,
+/// and the segment still has the same id, size, creator and user.
 pub fn remove_unattached(segments: &[SharedMemorySegment]) {
     if segments.is_empty() {
         return;
@@ -51,7 +54,7 @@ pub fn remove_unattached(segments: &[SharedMemorySegment]) {
     // Ignore errors: the object may just have been removed, or a set-user-ID program may have
     // created it.
     for row in removable_rows(&table, segments) {
-        if is_creator_gone(&row.segment) {
+        if is_creator_gone(&row.segment) && !has_stranger_had_pid(&row, &table, segments) {
             // PostgreSQL also leaves semaphores behind, which it has signed with the pid of the
             // segment's creator.
             for set in &all_semaphore_sets {
@@ -60,6 +63,18 @@ pub fn remove_unattached(segments: &[SharedMemorySegment]) {
         }
         let _ = removal::remove_segment(row.segment);
     }
+}
+
+/// Whether the pid of this segment's creator has also created a segment that is not among `own`. An
+/// earlier or a later PostgreSQL with that pid signs its semaphores in the same way.
+fn has_stranger_had_pid(
+    row: &SegmentRow,
+    table: &[SegmentRow],
+    own: &[SharedMemorySegment],
+) -> bool {
+    table.iter().any(|other| {
+        other.segment.creator_pid == row.segment.creator_pid && !own.contains(&other.segment)
+    })
 }
 
 /// Returns the first table in which none of `segments` is attached, or else the table at the

@@ -1,6 +1,10 @@
 //! Ends the processes that a lost keeper has left behind, and finds their shared memory segments.
 //!
 //! They are found by their *tags*: numbers that each spawned process passes on to its descendants.
+//!
+//! Proof of ownership: a process has one of the random tags, or has the pid and the start time of a
+//! spawned process, or descends from such a process. A segment was created by one of them, after
+//! its start. The keeper itself is an unreaped child.
 
 use std::process::Child;
 use std::sync::Arc;
@@ -10,28 +14,17 @@ use peer_base::util::threads;
 use peer_keeper::wire::ProcessEvent;
 
 use super::handle::SupervisedProcess;
-use crate::os::processes::ProcessTableEntry;
 use crate::os::tree::{SearchRoots, SubtreeKill, SubtreeSearch};
 use crate::os::{self, processes, segments};
 
 /// Reports the loss of `keeper` to its `supervised` processes, and starts to kill them and all
 /// processes with one of the `tags`, each with its descendants.
 pub(super) fn clean_up(keeper: Child, supervised: Vec<Arc<SupervisedProcess>>, tags: SearchRoots) {
-    let orphan_pids: Vec<u32> = supervised
+    let orphans = supervised
         .iter()
         .filter(|process| !process.has_ended())
-        .map(|process| process.pid)
+        .cloned()
         .collect();
-    // Only Linux ends the peers with their keeper. Elsewhere they survive, and must also be found
-    // by pid, because a server that overwrites its environment loses its tag.
-    let survivors = if os::IS_LINUX_BACKEND {
-        Vec::new()
-    } else {
-        orphan_pids
-            .iter()
-            .filter_map(|pid| ProcessTableEntry::read(*pid))
-            .collect()
-    };
 
     for process in &supervised {
         process.record_keeper_loss(Reason::KeeperLost);
@@ -43,8 +36,7 @@ pub(super) fn clean_up(keeper: Child, supervised: Vec<Arc<SupervisedProcess>>, t
         keeper,
         supervised,
         tags,
-        orphan_pids,
-        survivors,
+        orphans,
     };
     let _ = threads::spawn("peer-sweeper", move || sweep.run());
 }
@@ -54,10 +46,8 @@ struct OrphanSweep {
     /// The processes that the keeper has not reported as gone.
     supervised: Vec<Arc<SupervisedProcess>>,
     tags: SearchRoots,
-    /// The pids of the supervised processes that were still running when the keeper was lost.
-    orphan_pids: Vec<u32>,
-    /// The orphans that the kernel has not ended with the keeper.
-    survivors: Vec<ProcessTableEntry>,
+    /// The supervised processes that were still running when the keeper was lost.
+    orphans: Vec<Arc<SupervisedProcess>>,
 }
 
 impl OrphanSweep {
@@ -71,13 +61,17 @@ impl OrphanSweep {
         let search = SubtreeSearch::default();
         SubtreeKill::without_leak_report().finish(|| {
             let mut remaining = search.find_subtrees(&self.tags);
-            remaining.extend(search.find_subtrees(&SearchRoots::Pids(self.survivor_pids())));
+            // Only Linux ends the peers with their keeper. Elsewhere they survive, and must also be
+            // found by pid, because a server that overwrites its environment loses its tag.
+            if !os::IS_LINUX_BACKEND {
+                remaining.extend(search.find_subtrees(&SearchRoots::Pids(self.orphan_pids())));
+            }
             // This must precede the kill, because it reads the tag of each segment's creator.
             self.claim_segments();
             remaining
         });
         // Where the kernel does not end the orphans, kill what is left of their process groups.
-        for pid in self.orphan_pids {
+        for pid in self.orphan_pids() {
             os::kill_after_keeper_loss(pid);
         }
 
@@ -86,25 +80,24 @@ impl OrphanSweep {
         }
     }
 
-    /// Returns the pids that still belong to the survivors, and have not been reused.
-    fn survivor_pids(&self) -> Vec<u32> {
-        self.survivors
+    /// Returns the pids of the orphans, except those that another process has by now.
+    fn orphan_pids(&self) -> Vec<u32> {
+        self.orphans
             .iter()
-            .filter(|survivor| {
-                ProcessTableEntry::read(survivor.pid)
-                    .is_some_and(|current| current.start_time == survivor.start_time)
-            })
-            .map(|survivor| survivor.pid)
+            .filter(|orphan| !orphan.is_pid_reused())
+            .map(|orphan| orphan.pid)
             .collect()
     }
 
     /// Assigns the segments that the keeper has not reported to the processes that created them.
     fn claim_segments(&self) {
-        for row in segments::list() {
+        let rows = segments::list();
+        let orphan_pids = self.orphan_pids();
+        for row in rows {
             let creator = row.segment.creator_pid;
             // Only the pid of an orphan identifies a supervised process. The pid of one that had
             // ended before the loss of the keeper may have been reused.
-            let is_creator_an_orphan = self.orphan_pids.contains(&creator);
+            let is_creator_an_orphan = orphan_pids.contains(&creator);
 
             for process in &self.supervised {
                 let is_of_process =

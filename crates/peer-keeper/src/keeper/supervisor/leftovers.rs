@@ -71,6 +71,10 @@ impl LeftoverResources {
     }
 
     /// Removes the segments and the directories. Call it when no descendant is left.
+    ///
+    /// Proof of ownership: the keeper has seen the creator of each segment among its descendants.
+    /// The origin has chosen the name of each directory at random, and the directory belongs to
+    /// this user and is no link.
     pub(super) fn remove(&self) {
         let own_segments: Vec<_> = self
             .is_from_descendant

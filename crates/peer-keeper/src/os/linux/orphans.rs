@@ -1,6 +1,9 @@
 //! Keeps track of the descendants of peers. The keeper is a child subreaper, so the kernel makes it
 //! the parent of orphaned descendants. An inherited tag shows which peer each orphan descends from.
 //!
+//! Proof of ownership: an orphan is an unreaped child of the keeper. If the keeper is lost, the
+//! proof is the random tag, which a process gets only from its parent.
+//!
 //! The functions that do nothing are needed by the portable back end, which has no subreaper.
 
 use std::collections::{HashMap, HashSet};

@@ -49,6 +49,10 @@ impl NameLease {
 }
 
 impl Drop for NameLease {
+    /// Removes the file.
+    ///
+    /// Proof of ownership: this process holds the lock on the file, in a private directory. Only
+    /// the holder of that lock removes the file, so the path still refers to it.
     fn drop(&mut self) {
         // A failed removal is harmless: the file is unlocked when it is closed, which frees the
         // name.

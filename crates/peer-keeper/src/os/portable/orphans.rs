@@ -1,8 +1,11 @@
 //! Finds the descendants of peers by scanning all processes, because this back end has no child
-//! subreaper. Each of these facts shows that a process descends from a peer:
+//! subreaper.
+//!
+//! Proof of ownership: one of these facts shows that a process descends from a peer.
 //!
 //! - It is in the peer's session.
-//! - It has the peer's tag in the variable `PEER_TAGS`.
+//! - It has the peer's random tag in the variable `PEER_TAGS`, and so have the older processes of
+//!   its session.
 //! - Its parent, or the leader of its session, descends from the peer.
 //! - It leads a session, and its standard error is the pipe that was created for the peer.
 //!
@@ -274,7 +277,7 @@ impl OrphanTracker {
     fn tag_of_environment(&self, process: &ProcessTableEntry) -> Option<ProcessTag> {
         read_tags(process.pid)
             .into_iter()
-            .find(|tag| self.peers.contains_key(tag))
+            .find(|tag| self.peers.contains_key(tag) && !is_in_foreign_session(process, *tag))
     }
 
     fn tag_of_stderr(&self, process: &ProcessTableEntry) -> Option<ProcessTag> {
@@ -338,13 +341,31 @@ fn read_tags(pid: u32) -> Vec<ProcessTag> {
         .collect()
 }
 
+/// Whether the session of a process with this tag has an older process without the tag. A foreign
+/// server may run a job with the environment of a peer, as a compiler cache does. The job is then
+/// in the server's process group, which must not be killed.
+fn is_in_foreign_session(process: &ProcessTableEntry, tag: ProcessTag) -> bool {
+    let is_older_member = |other: &ProcessTableEntry| {
+        other.session == process.session
+            && (other.start_time, other.pid) < (process.start_time, process.pid)
+    };
+    processes::all_pids()
+        .filter_map(ProcessTableEntry::read)
+        .filter(is_older_member)
+        // An exiting process has no environment any more.
+        .any(|older| !read_tags(older.pid).contains(&tag) && !processes::is_exiting(older.pid))
+}
+
 /// Returns `None`, which tells the caller to find the children by scanning all processes.
 pub fn listed_children(_: u32) -> Option<Vec<u32>> {
     None
 }
 
 pub fn has_tag(pid: u32, wanted: &HashSet<ProcessTag>) -> bool {
-    read_tags(pid).iter().any(|tag| wanted.contains(tag))
+    let Some(tag) = read_tags(pid).into_iter().find(|tag| wanted.contains(tag)) else {
+        return false;
+    };
+    ProcessTableEntry::read(pid).is_some_and(|process| !is_in_foreign_session(&process, tag))
 }
 
 /// Makes a tag from a random number. No resource limit bounds it, because this back end stores tags
@@ -359,6 +380,9 @@ pub fn descends_from_peer() -> bool {
 
 /// Kills the process group of a peer whose keeper is lost. A search by tag would miss a server that
 /// overwrites its environment.
+///
+/// Proof of ownership: the caller has just checked that no other process has the peer's pid. That
+/// pid is not reused while its group has a member.
 pub fn kill_after_keeper_loss(peer_pid: u32) {
     signal_group(peer_pid, Signal::KILL);
 }

@@ -26,6 +26,10 @@ pub(super) fn remove_segment(segment: SharedMemorySegment) -> io::Result<()> {
 }
 
 /// Removes `set` if the creator of this segment has signed it.
+///
+/// Proof of ownership: the set has PostgreSQL's signature with the pid and the user of a peer's
+/// segment, and is not older than that segment. The caller has checked that no process has the pid
+/// now, and that no other segment shows it.
 pub(super) fn remove_if_signed(set: &SemaphoreSet, row: &SegmentRow) -> io::Result<()> {
     // PostgreSQL creates its segment first. An older set is from an earlier process with that pid.
     if set.creator_uid != row.segment.creator_uid || set.changed_at < row.changed_at {

@@ -291,10 +291,12 @@ fn describe_leak(
     })
 }
 
-/// Signals the process groups of the given processes, except this process's own group. This is safe
-/// because all members of a group descend from the same peer.
+/// Signals the process groups of the given processes, except this process's own group.
+///
+/// Proof of ownership: a descendant of a peer is still in the group. A group lies within one
+/// session, and the session of a peer's descendant has only descendants of that peer.
 fn signal_groups<'a>(processes: impl IntoIterator<Item = &'a FoundProcess>, signal: Signal) {
-    let own_group = rustix::process::getpgrp();
+    let own_group = processes::group_of(rustix::process::getpid());
     let one_member_per_group: HashMap<u32, PidAndStartTime> = processes
         .into_iter()
         .map(|process| (process.stat.group, process.key()))
@@ -309,7 +311,7 @@ fn signal_groups<'a>(processes: impl IntoIterator<Item = &'a FoundProcess>, sign
         let is_still_member = member
             .read_current()
             .is_some_and(|current| current.group == group);
-        if group_id != own_group && is_still_member {
+        if Some(group_id) != own_group && is_still_member {
             // The group may be empty, or belong to another user.
             let _ = rustix::process::kill_process_group(group_id, signal);
         }

@@ -37,7 +37,8 @@ impl PidAndStartTime {
 
 /// Sends a signal to `process`. A later process that has reused the pid is never signalled.
 ///
-/// The handle is opened before the start time is checked. On Linux, it is a pidfd, which keeps
+/// Proof of ownership: a search has found the process below a peer, and the pid still has the same
+/// start time. The handle is opened before that check. On Linux, it is a pidfd, which keeps
 /// referring to the checked process.
 pub(crate) fn signal(process: &ProcessTableEntry, signal: Signal) -> io::Result<()> {
     let handle = ProcessHandle::open(process.pid)?;
