@@ -66,6 +66,29 @@ mod in_podman {
         .await
     }
 
+    #[peer_test(timetrap = "3m")]
+    async fn a_container_with_the_same_labels_stays(image: &Image) -> peer::Result {
+        let podman = |args: &[&str]| {
+            let ran = run(command("podman").args(args)).passed();
+            ran.stdout.trim().to_owned()
+        };
+        let name = peer::random_name("own");
+        let args = [&ARGS[..], &["--rm=false", "--name", &name]].concat();
+        let origin = kills::Origin::spawn(&image.name(), &args, |command| command)?.started();
+
+        let format = r#"--format=label=peer.host={{index .Config.Labels "peer.host"}}"#;
+        let label = podman(&["inspect", format, &name]);
+        let (flag, copy) = (format!("--{label}"), format!("{name}-copy"));
+        let tag = image.name().replace("podman:", "");
+        podman(&["create", &flag, "--name", &copy, &tag, "/none"]);
+
+        origin.kill();
+        let left = podman(&["ps", "--all", "--filter", &label, "--format={{.Names}}"]);
+        assert_eq!(left, copy);
+        podman(&["rm", &copy]);
+        Ok(())
+    }
+
     #[end_per_group]
     async fn no_container_is_left(image: &Image) -> peer::Result {
         let containers = async || {
