@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::symlink;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use peer::prelude::*;
@@ -95,33 +95,44 @@ fn temp_dir() -> PathBuf {
     std::env::temp_dir()
 }
 
+/// A path beside the temp directory of a scope, whose name differs only in the last digit.
+fn look_alike(of_scope: &Path) -> PathBuf {
+    let mut path = of_scope.display().to_string();
+    let other_digit = if path.pop() == Some('0') { '1' } else { '0' };
+    path.push(other_digit);
+    path.into()
+}
+
 #[peer_test(nodes = 1, own_tmp)]
 #[ignore = "run by `the_keeper_removes_only_the_temp_directory_of_its_killed_origin`"]
 async fn driven_killed(nodes: Nodes) -> peer::Result {
     let tmp = nodes[0].call(temp_dir, ()).await?;
     let of_scope = tmp.parent().unwrap();
-    let of_user = of_scope.with_file_name("peer-tmp-0123456789ab");
+    let of_user = look_alike(of_scope);
     fs::create_dir(&of_user)?;
     fs::write(of_user.join("thesis"), "")?;
     symlink(&of_user, tmp.join("link"))?;
 
-    println!("\ndirectory={}", of_scope.display());
+    let keeper = parent(nodes[0].os_pid().unwrap()).unwrap();
+    println!("\nkeeper={keeper}\ndirectory={}", of_scope.display());
     signal("KILL", std::process::id());
     Ok(())
 }
 
 #[peer_test]
-async fn the_keeper_removes_only_the_temp_directory_of_its_killed_origin() {
+async fn the_keeper_removes_only_the_temp_directory_of_its_killed_origin() -> peer::Result {
+    // In a directory of its own, no other test removes what the origin has left.
     let base = Folder::new();
     let ran = run(driven!("driven_killed").env("TMPDIR", base.path("")));
-    let of_scope = ran
-        .stdout
-        .lines()
-        .find_map(|it| it.strip_prefix("directory="));
-    let of_scope = PathBuf::from(of_scope.unwrap_or_else(|| panic!("{}", ran.text())));
+    let printed = |prefix: &str| {
+        let value = ran.stdout.lines().find_map(|it| it.strip_prefix(prefix));
+        value.unwrap_or_else(|| panic!("{}", ran.text()))
+    };
+    ended(printed("keeper=").parse()?).await;
 
-    until("the removal", async || !of_scope.exists()).await;
-    let of_user = of_scope.with_file_name("peer-tmp-0123456789ab");
+    let of_scope = Path::new(printed("directory="));
+    let of_user = look_alike(of_scope);
+    assert!(!of_scope.exists());
     assert!(of_user.join("thesis").exists());
-    fs::remove_dir_all(of_user).unwrap();
+    Ok(fs::remove_dir_all(of_user)?)
 }
