@@ -1,8 +1,8 @@
 //! Marks a directory that a later process may have to remove, and removes such directories.
 //!
-//! The mark of the directory `NAME` is its empty file `peer.NAME.lock`. So a directory that the user
-//! has renamed or copied has no mark. Each process that uses the directory holds a shared lock on
-//! the mark. `hosts/command/start.sh` marks the builds in a host's cache in the same way.
+//! The mark of the directory `NAME` is its empty file `peer.NAME.lock`. So a directory that the
+//! user has renamed or copied has no mark. Each process that uses the directory holds a shared lock
+//! on the mark. `hosts/command/start.sh` marks the builds in a host's cache in the same way.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
