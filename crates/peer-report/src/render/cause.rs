@@ -20,16 +20,13 @@ use super::failure_text::FailureText;
 use super::{facts, findings, shortened};
 use crate::cause::first_cause::FirstCause;
 use crate::cause::ranking::Diagnosis;
-use crate::facts::labels::Labels;
+use crate::facts::labels::{Labels, is_compared_value};
 use crate::foreign::backtraces;
 use crate::phrases::format_seconds;
 use crate::report::{Attempt, InvalidHistory, Report, ReportUnit};
 
 /// The maximum number of message lines that a headline includes after the first line.
 const MAX_CONTINUATION_LINES: usize = 4;
-
-/// The prefixes of the two lines in which `assert_eq!` shows the compared values.
-const COMPARED_VALUE_PREFIXES: [&str; 2] = ["left: ", "right: "];
 
 /// How the messages of `assert!` and `assert_eq!` begin.
 const ASSERTION_BEGINNINGS: [&str; 2] = ["assertion failed: ", "assertion `left "];
@@ -42,8 +39,6 @@ pub(super) struct Cause {
     failure: FailureText,
     /// The source location that the subject of `failure` names.
     location: Option<Location>,
-    /// Whether this library has written the text of `failure`, and not the code of the user.
-    is_own_text: bool,
     /// The panics of the threads and tasks of a plain test.
     background_panics: Vec<FailureText>,
     /// The histories that were found to be invalid after the failure.
@@ -51,6 +46,8 @@ pub(super) struct Cause {
     /// The findings and facts that follow the failure, because they prove nothing about it.
     context: Vec<String>,
     labels: Labels,
+    /// Whether the names without backquotes get labels, too.
+    is_for_terminal: bool,
 }
 
 impl Cause {
@@ -75,18 +72,15 @@ impl Cause {
             }
             (_, None) => FailureText::default(),
         };
-        let is_own_text = problem.as_ref().is_some_and(|problem| {
-            problem.message().is_empty() || problem.library_error().is_some()
-        });
         let background_panics = attempt
             .background_panics
             .iter()
             .filter_map(FailureText::for_background_panic)
             .collect();
         Self {
-            is_own_text,
             background_panics,
             labels: attempt.labels.clone(),
+            is_for_terminal: false,
             proven: diagnosis.proven_cause().cloned(),
             failure,
             location: problem.and_then(|problem| problem.location().cloned()),
@@ -117,18 +111,28 @@ impl Cause {
         self
     }
 
-    /// Also gives labels to the names without backquotes, if this library has written the failure.
+    /// Also gives labels to the names without backquotes.
     pub(super) fn for_terminal(mut self) -> Self {
-        if self.is_own_text {
-            let replace = |text: &str| self.labels.replace_names_for_terminal(text);
-            self.failure.subject = replace(&self.failure.subject);
-            self.failure.message = replace_before_assertion(&self.failure.message, replace);
-        }
+        self.is_for_terminal = true;
         self
     }
 
+    fn label(&self, text: &str) -> String {
+        if self.is_for_terminal {
+            self.labels.replace_names_for_terminal(text)
+        } else {
+            self.labels.replace_names(text)
+        }
+    }
+
+    /// Labels a message up to its failed assertion, if it has one. Other libraries print the
+    /// compared values in their own layout, such as a diff.
     fn label_message(&self, message: &str) -> String {
-        replace_before_assertion(message, |text| self.labels.replace_names(text))
+        let starts = ASSERTION_BEGINNINGS
+            .iter()
+            .filter_map(|beginning| message.find(beginning));
+        let (before, assertion) = message.split_at(starts.min().unwrap_or(message.len()));
+        self.label(before) + assertion
     }
 
     /// Says in one line what went wrong and where, for nextest and JUnit.
@@ -140,7 +144,7 @@ impl Cause {
             headline = format!("{summary}; {}", format_delay(proven.time_before_failure()));
         }
         headline.push_str(&self.failure.subject.replace('\n', "; "));
-        headline = self.labels.replace_names(&headline);
+        headline = self.label(&headline);
 
         let message = match &self.failure.headline_message {
             Some(message) => self.label_message(message),
@@ -178,15 +182,14 @@ impl Cause {
 
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let label = |text: &str| self.labels.replace_names(text);
         if let Some(proven) = &self.proven {
-            writeln!(f, "{}", label(&findings::render_first_cause(proven)))?;
+            writeln!(f, "{}", self.label(&findings::render_first_cause(proven)))?;
             if findings::is_one_event(proven) {
                 f.write_str(&format_delay(proven.time_before_failure()))?;
             }
         }
 
-        f.write_str(&label(&self.failure.subject))?;
+        f.write_str(&self.label(&self.failure.subject))?;
         if !self.failure.message.is_empty() {
             let message = self.label_message(&self.failure.message);
             write!(f, ":\n{}", truncate_and_indent(&message))?;
@@ -203,24 +206,14 @@ impl fmt::Display for Cause {
             write!(
                 f,
                 "\nthe test did not get to check `{file}`, which is invalid so far:\n{}",
-                truncate_and_indent(&label(explanation))
+                truncate_and_indent(&self.label(explanation))
             )?;
         }
         for part in &self.context {
-            write!(f, "\n{}", label(part))?;
+            write!(f, "\n{}", self.label(part))?;
         }
         Ok(())
     }
-}
-
-/// Applies `replace` to a message up to its failed assertion, if it has one. The values that an
-/// assertion compares may differ only in how they name a node.
-fn replace_before_assertion(message: &str, replace: impl Fn(&str) -> String) -> String {
-    let starts = ASSERTION_BEGINNINGS
-        .iter()
-        .filter_map(|beginning| message.find(beginning));
-    let (before, assertion) = message.split_at(starts.min().unwrap_or(message.len()));
-    replace(before) + assertion
 }
 
 /// Renders what follows the failure: the findings if none of them is a proof, the defects that do
@@ -288,12 +281,6 @@ fn is_labelled(line: &str) -> bool {
         .is_some_and(|(word, _)| word != "help" && word.chars().all(char::is_alphabetic))
 }
 
-fn is_compared_value(line: &str) -> bool {
-    COMPARED_VALUE_PREFIXES
-        .iter()
-        .any(|prefix| line.starts_with(prefix))
-}
-
 /// Cuts a backtrace to the user's frames. Returns `None` if at most one frame remains, because that
 /// is the line of the panic, which the subject has.
 fn shorten_backtrace(frames: &str) -> Option<String> {
@@ -313,7 +300,24 @@ fn truncate_and_indent(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use peer_base::diag::node_id::NodeId;
+
     use super::*;
+
+    #[test]
+    fn the_terminal_gets_labels_everywhere_except_in_an_assertion() {
+        let assertion = "assertion `left == right` failed\n  left: `kv-2-7`\n right: kv-2-7: up";
+        let message = format!("`Err` value: kv-2-7: leaked process 9\n{assertion}");
+        let mut cause = Cause::without_evidence(FailureText::new("a", message));
+        cause.context.push("kv-2-7: no disk".to_owned());
+        cause.labels.add(&NodeId::named("kv-2-7"), "kv");
+        assert_eq!(cause.to_string().matches("kv-2-7").count(), 4);
+
+        let text = cause.for_terminal().to_string();
+        for part in ["kv: leaked", "kv: no disk", "`kv-2-7`", "kv-2-7: up"] {
+            assert!(text.contains(part), "{text}");
+        }
+    }
 
     #[test]
     fn the_headline_says_where_and_what() {
