@@ -112,6 +112,12 @@ fn an_assertion_keeps_the_names_that_it_compares() {
 }
 
 #[test]
+fn a_shared_node_that_starts_late_has_a_label_in_a_warning() {
+    let passed = run(&mut suite(OWN, &["uses_a_late_shared_node", "--ignored"])).passed();
+    passed.says(&["(panic): `node` "]);
+}
+
+#[test]
 fn a_brief_report_has_each_line_of_a_printed_value() {
     for target in BOTH {
         let ran = fail(target, &["fails_after_dbg"]);

@@ -5,6 +5,8 @@
     reason = "the output is the subject"
 )]
 
+use std::io::Read;
+use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::sync::LazyLock;
 
 use peer::prelude::*;
@@ -152,6 +154,29 @@ async fn gives_up_with_two_shared_namesakes() -> peer::Result {
 async fn compares_names(nodes: Nodes) {
     let name = nodes[0].name();
     assert_eq!(format!("<`{name}`>"), format!("< {name}: up>"));
+}
+
+/// Returns a port. Its first connection starts a node, and closes after the panic of that node.
+#[peer::shared]
+async fn shared_late_node() -> peer::Result<u16> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let port = listener.local_addr()?.port();
+    let scope = peer::scope().unwrap();
+    std::thread::spawn(move || {
+        let _entered = scope.enter();
+        let _connection = listener.accept().unwrap();
+        let node = peer::block_on(ct_peer!()).unwrap();
+        peer::block_on(node.call(survive_a_panic, ())).unwrap();
+    });
+    Ok(port)
+}
+
+#[peer_test]
+#[ignore = "run by another test"]
+async fn uses_a_late_shared_node() -> peer::Result {
+    let port = shared_late_node().await?;
+    TcpStream::connect((Ipv4Addr::LOCALHOST, port))?.read_to_end(&mut Vec::new())?;
+    Ok(())
 }
 
 #[peer_group]

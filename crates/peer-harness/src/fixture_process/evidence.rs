@@ -7,6 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
+use peer_report::facts::labels::Labels;
 use peer_report::foreign::timestamps;
 use peer_report::problem::Problem;
 use peer_runtime::scope::{self, OutputCollection, Scope};
@@ -68,9 +69,15 @@ pub(super) fn build_check_reply(
         Some(problem) => vec![diagnose(scope, problem, began, Duration::ZERO)],
         None => Vec::new(),
     };
+    let labels = if warnings.is_empty() {
+        Labels::default()
+    } else {
+        scope.labels()
+    };
     CheckReply {
         failures,
         warnings,
+        labels,
         output_tails: scope.output_tails(to_instant(scope, began), known_messages::TAIL_BYTES),
     }
 }

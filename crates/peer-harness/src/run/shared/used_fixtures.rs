@@ -208,7 +208,9 @@ pub(crate) fn check_incidents(scope: &Scope) -> CheckReply {
             .retain(|address, _| !used.contains_key(address));
     }
 
-    check_all(&used, &request)
+    let reply = check_all(&used, &request);
+    scope.add_labels(&reply.labels);
+    reply
 }
 
 /// At the exit of this process, returns the incidents of its shared functions that no test has
@@ -228,6 +230,7 @@ fn check_all(clients: &FixtureClients, request: &FixtureRequest) -> CheckReply {
         let reply = client.check(request);
         merged.failures.extend(reply.failures);
         merged.warnings.extend(reply.warnings);
+        merged.labels.extend(&reply.labels);
         merged.output_tails.extend(reply.output_tails);
     }
     merged
