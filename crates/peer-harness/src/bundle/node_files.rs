@@ -227,7 +227,7 @@ impl StagedNodeFiles {
             .remote_directory
             .as_ref()
             .ok_or_else(|| unavailable_error("reached through a command prefix"))?;
-        let download_dir = run_directory::create_unique_dir(&run_directory::create()?, ".fetched")?;
+        let download_dir = run_directory::create_subdirectory(".fetched")?;
         self.download_dirs.push(download_dir.clone());
 
         let fetch = io_thread::within(deadline, directory.lease.fetch_files(&directory.path));
@@ -466,7 +466,7 @@ impl StagedNodeFiles {
     fn get_or_create_staging_dir(&mut self) -> io::Result<&Path> {
         let directory = match self.staging_dir.take() {
             Some(directory) => directory,
-            None => run_directory::create_unique_dir(&run_directory::create()?, ".files")?,
+            None => run_directory::create_subdirectory(".files")?,
         };
         Ok(self.staging_dir.insert(directory))
     }

@@ -14,6 +14,7 @@
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 use std::{fs, io};
 
@@ -37,6 +38,12 @@ pub(super) const DUMP_DIR_VARIABLE: &str = "PEER_DUMP_DIR";
 
 /// This many bytes of its start are enough to recognize an index or a journal.
 const HEAD_BYTES: u64 = 512;
+
+/// How often [`create_and_fill`] starts again after a concurrent removal.
+const MAX_CREATION_RETRIES: usize = 10;
+
+/// Whether this process has created the [`parent`] of the run directories.
+static HAS_CREATED_PARENT: AtomicBool = AtomicBool::new(false);
 
 /// The name of the directory of this run.
 pub(super) static NAME: LazyLock<String> = LazyLock::new(|| {
@@ -63,6 +70,7 @@ pub(super) fn parent() -> Option<PathBuf> {
 }
 
 /// Removes the directory of this run if it has nothing but its mark and [`COPIED_BYTES_FILE`].
+/// Also removes its parent if that is then empty, and if this process has created it.
 ///
 /// Proof of ownership: this run has created the directory and those two files.
 pub(super) fn remove_if_empty(run: &Path) {
@@ -80,17 +88,56 @@ pub(super) fn remove_if_empty(run: &Path) {
     if fs::remove_dir(run).is_err() {
         // Another test process has begun to write a bundle, so the directory needs its mark again.
         run_mark::hold(run, runner_pid());
+    } else if HAS_CREATED_PARENT.load(Ordering::SeqCst)
+        && let Some(parent) = parent()
+    {
+        // This fails if another run has a directory there.
+        let _ = fs::remove_dir(parent);
     }
 }
 
 /// Returns the directory of this run. If it does not exist yet, creates it and removes the
 /// directories of old runs.
 pub(super) fn create() -> io::Result<PathBuf> {
+    create_and_fill(|run| Ok(run.to_owned()))
+}
+
+/// Like [`create`], but returns a new directory in that of the run, as [`create_unique_dir`] does.
+pub(super) fn create_subdirectory(name: &str) -> io::Result<PathBuf> {
+    create_and_fill(|run| create_unique_dir(run, name))
+}
+
+/// Like [`create`], and then lets `fill` create an entry in the directory.
+pub(super) fn create_and_fill<T>(fill: impl FnMut(&Path) -> io::Result<T>) -> io::Result<T> {
     let parent = parent().ok_or(io::ErrorKind::NotFound)?;
+    create_and_fill_in(&parent, fill)
+}
+
+/// Another test may remove each directory on the way for as long as that is empty. All steps are
+/// then repeated.
+fn create_and_fill_in<T>(
+    parent: &Path,
+    mut fill: impl FnMut(&Path) -> io::Result<T>,
+) -> io::Result<T> {
+    // `AlreadyExists` results if a directory vanishes between its creation and its check.
+    let races = [io::ErrorKind::NotFound, io::ErrorKind::AlreadyExists];
+    for _ in 0..MAX_CREATION_RETRIES {
+        match fill_once(parent, &mut fill) {
+            Err(error) if races.contains(&error.kind()) => {}
+            result => return result,
+        }
+    }
+    fill_once(parent, fill)
+}
+
+fn fill_once<T>(parent: &Path, fill: impl FnOnce(&Path) -> io::Result<T>) -> io::Result<T> {
+    if !parent.is_dir() {
+        fs::create_dir_all(parent)?;
+        HAS_CREATED_PARENT.store(true, Ordering::SeqCst);
+    }
     let run = parent.join(&*NAME);
     if !run.exists() {
-        fs::create_dir_all(&parent)?;
-        remove_old_runs(&parent)?;
+        remove_old_runs(parent)?;
     }
 
     // In CI, use default permissions: a job may run its tests in a container and upload the bundles
@@ -108,16 +155,18 @@ pub(super) fn create() -> io::Result<PathBuf> {
     }
 
     run_mark::hold(&run, runner_pid());
-    Ok(run)
+    fill(&run)
 }
 
 /// Writes a file of this process that belongs to no bundle into the directory of the run.
 pub(crate) fn save_run_file(suffix: &str, content: &[u8]) -> io::Result<PathBuf> {
     let executable = name::from_program_path(&name::own_executable_path());
     let pid = std::process::id();
-    let file = create()?.join(format!("{executable}-{pid}-{suffix}"));
-    fs::write(&file, content)?;
-    Ok(file)
+    create_and_fill(|run| {
+        let file = run.join(format!("{executable}-{pid}-{suffix}"));
+        fs::write(&file, content)?;
+        Ok(file)
+    })
 }
 
 /// The name of this executable, prefixed with its package name as in nextest. The prefix is needed
@@ -327,6 +376,22 @@ mod tests {
         for path in bystanders.iter().chain(&newest) {
             assert!(path.exists(), "{path:?}");
         }
+        fs::remove_dir_all(parent).unwrap();
+    }
+
+    #[test]
+    fn a_run_directory_that_is_removed_before_its_use_is_created_again() {
+        let parent = create_unique_dir(&std::env::temp_dir(), &random_name("peer-dumps")).unwrap();
+        let mut is_first_try = true;
+        let bundle = create_and_fill_in(&parent, |run| {
+            if std::mem::take(&mut is_first_try) {
+                remove_if_empty(run);
+                assert!(!run.exists());
+            }
+            create_unique_dir(run, "bundle")
+        });
+
+        assert!(bundle.unwrap().with_file_name(run_mark::FILE_NAME).exists());
         fs::remove_dir_all(parent).unwrap();
     }
 

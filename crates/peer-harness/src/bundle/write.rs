@@ -35,17 +35,21 @@ impl Bundle<'_> {
         name: &str,
         retried_attempt: Option<usize>,
     ) -> Result<PathBuf, BundleWriteError> {
-        with_error_context(|| {
-            let executable = name::for_file(&run_directory::executable_name(), MAX_NAME_BYTES);
-            let executable_dir = run_directory::create()?.join(executable);
-            fs::create_dir_all(&executable_dir)?;
+        let executable = name::for_file(&run_directory::executable_name(), MAX_NAME_BYTES);
+        let mut bundle_name = name::for_file(name, MAX_NAME_BYTES);
+        if let Some(number) = retried_attempt {
+            bundle_name += &format!("-attempt-{number}");
+        }
 
-            let mut bundle_name = name::for_file(name, MAX_NAME_BYTES);
-            if let Some(number) = retried_attempt {
-                bundle_name += &format!("-attempt-{number}");
+        let create_in_run = |run: &Path| {
+            let executable_dir = run.join(&executable);
+            // `create_dir_all` would bring back a removed run directory without its mark.
+            match fs::create_dir(&executable_dir) {
+                Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+                _ => run_directory::create_unique_dir(&executable_dir, &bundle_name),
             }
-            run_directory::create_unique_dir(&executable_dir, &bundle_name)
-        })
+        };
+        with_error_context(|| run_directory::create_and_fill(create_in_run))
     }
 
     /// Writes the bundle into `directory`, and returns the path of its HTML page.
