@@ -5,11 +5,12 @@ use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use peer::block_on;
 use peer::prelude::*;
-use support::dumps::{bundles, dumping, remove_kept};
+use support::dumps::{below, bundles, dumping, remove_kept, text};
 use support::wording::STILL_RUNNING;
 use support::{DEADLINE, Folder, Ran, command, run, says, test_name, variable};
 
@@ -254,6 +255,133 @@ fn the_panic_of_a_thread_has_a_bundle_if_its_hook_aborts() {
     }
 }
 
+/// Lets a thread panic, and waits for its end.
+fn panic_on_a_thread(message: &'static str) {
+    let thread = std::thread::spawn(move || panic!("{message}"));
+    thread.join().unwrap_err();
+}
+
+/// Survives one panic. The hook of the next one exits or aborts, as the variable `END` says.
+#[test]
+#[ignore = "run by another test"]
+fn ends_at_its_second_panic() {
+    priv_dir().unwrap();
+    panic_on_a_thread("a harmless bug");
+    match &*variable("END") {
+        "exit" => exit_after_panics(),
+        _ => abort_after_panics(),
+    }
+    panic_on_a_thread(BUG);
+}
+
+#[test]
+fn the_panic_that_ends_the_process_is_the_headline() {
+    for end in ["exit", "abort"] {
+        let folder = Folder::new();
+        run(tests(&["ends_at_its_second_panic"], &folder).env("END", end));
+
+        let [(_, summary)] = bundles(&folder);
+        says(&summary["headline"], &[BUG]);
+        says(&summary["cause"], &["a harmless bug"]);
+        remove_kept(&summary);
+    }
+}
+
+/// Libtest runs this after [`outlasts_a_panic`], because of its name.
+#[test]
+#[ignore = "run by another test"]
+fn then_aborts() {
+    abort_after_panics();
+    priv_dir().unwrap();
+    panic_on_a_thread("the last bug");
+}
+
+#[test]
+fn an_abort_leaves_no_bundle_of_a_test_that_has_passed() {
+    let folder = Folder::new();
+    let mut both = tests(&["outlasts_a_panic", "then_aborts"], &folder);
+    let ran = run(both.arg("--test-threads=1").env("SERVER", "thread"));
+    assert_eq!(ran.code, None, "{}", ran.text());
+
+    let [(_, summary)] = bundles(&folder);
+    says(&summary["headline"], &["the last bug"]);
+    remove_kept(&summary);
+}
+
+#[peer::shared]
+async fn shared_server() -> peer::Result<u16> {
+    Ok(ct_peer!().await?.call(serve_on_a_thread, ()).await?)
+}
+
+/// Makes its shared server panic. Then a panic aborts the process, on the thread in `THREAD`.
+#[tokio::test]
+#[ignore = "run by another test"]
+async fn aborts_beside_a_shared_server() {
+    priv_dir().unwrap();
+    ask(shared_server().await.unwrap()).unwrap_err();
+    abort_after_panics();
+    if variable("THREAD") == "other" {
+        panic_on_a_thread("a client's bug");
+    }
+    panic!("a client's bug");
+}
+
+#[test]
+fn only_the_panic_of_the_test_itself_inspects_a_shared_server() {
+    for (thread, is_inspected) in [("own", true), ("other", false)] {
+        let folder = Folder::new();
+        let mut test = tests(&["aborts_beside_a_shared_server"], &folder);
+        run(test.env("THREAD", thread));
+
+        let [(_, summary)] = bundles(&folder);
+        let cause = summary["cause"].as_str().unwrap();
+        says(cause, &["a client's bug"]);
+        assert_eq!(cause.contains(BUG), is_inspected, "{cause}");
+        remove_kept(&summary);
+    }
+}
+
+static LOCK: Mutex<()> = Mutex::new(());
+
+#[remote]
+fn take_lock() {
+    wait_behind_object();
+}
+
+#[inline(never)]
+fn wait_behind_object() {
+    writeln!(io::stdout(), "waiting").unwrap();
+    drop(LOCK.lock());
+}
+
+#[tokio::test]
+#[ignore = "run by another test"]
+async fn gives_up_while_its_object_holds_a_lock() -> Result<(), Box<dyn std::error::Error>> {
+    let node = ct_peer!().await?;
+    let _guard = node.hold((), async |()| Ok(LOCK.lock().unwrap())).await?;
+    node.cast(take_lock, ());
+    node.wait_for_line("waiting").await?;
+    Err("no reply".into())
+}
+
+#[test]
+fn the_stacks_of_a_hidden_error_precede_the_drops_of_objects() {
+    if !peer_inspect::CAN_INSPECT {
+        peer::skip("this build cannot read stacks");
+    }
+    let folder = Folder::new();
+    run(&mut tests(
+        &["gives_up_while_its_object_holds_a_lock"],
+        &folder,
+    ))
+    .failed();
+
+    let [(bundle, _)] = bundles(&folder);
+    let files = below(&bundle);
+    let has_wait = |file| text(file).contains("wait_behind_object");
+    assert!(files.iter().any(has_wait), "{files:?}");
+}
+
 #[test]
 fn the_panic_of_a_task_has_one_report_in_a_stripped_executable() {
     let folder = Folder::new();
@@ -400,8 +528,15 @@ fn outlasts_a_panic() {
 #[test]
 fn the_panic_of_a_thread_leaves_nothing_in_a_passing_run() {
     let folder = Folder::new();
-    run(tests(&["outlasts_a_panic"], &folder).env("SERVER", "thread")).passed();
-    assert_eq!(std::fs::read_dir(folder.path("dumps")).unwrap().count(), 0);
+    let dumps = folder.path("dumps");
+    let mut test = tests(&["outlasts_a_panic"], &folder);
+    run(test.env("SERVER", "thread")).passed();
+    assert!(!dumps.exists());
+
+    // The user's own directory stays.
+    std::fs::create_dir(&dumps).unwrap();
+    run(&mut test).passed();
+    assert_eq!(std::fs::read_dir(dumps).unwrap().count(), 0);
 }
 
 #[test]

@@ -12,7 +12,12 @@
 //! therefore reported immediately, while libtest still captures the output. For any other failure,
 //! the peers' output goes into that capture as it arrives (`report/output_forwarder.rs`). All other
 //! evidence waits for the exit of the process, and is kept if the run fails. If the process runs
-//! only one test, its exit status is that test's result, so the test's peers wait for it, too.
+//! only one test, its exit status is that test's result, so the test's peers wait for it, too. The
+//! first step of their stop does not wait, so that they are judged as if they had stopped at once.
+//!
+//! The panic of a descendant or a task fails no test. A report lists it after the test's own
+//! failure (`background_panics.rs`). Until the test ends, it has a bundle in case the process aborts
+//! (`provisional_bundles.rs`).
 //!
 //! A linked peer outlives a plain test that has left a handle to it, for example in a static, and a
 //! line says so. The linked peer of a `#[peer_test]` always ends with its test.
@@ -37,6 +42,7 @@ pub(super) mod ended_tests;
 mod evidence;
 mod hang_watchdog;
 mod libtest_thread;
+#[cfg(feature = "harness")]
 mod provisional_bundles;
 mod running_test;
 mod thread_lineage;

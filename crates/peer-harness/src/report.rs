@@ -41,6 +41,8 @@ pub(crate) use libtest::{LibtestReporter, ReportDestination};
 pub(crate) use live_output::{flush as flush_live, sink as live_sink};
 pub(crate) use notes::render_note;
 pub(crate) use output_forwarder::OutputForwarder;
+#[cfg(feature = "harness")]
+pub(crate) use plain_test::write_provisional_bundle;
 pub(crate) use plain_test::{
     PlainTestReport, print_all_postponed, print_captured, print_muted, print_postponed,
     print_slow_test, print_wait, save_dumps, save_output,

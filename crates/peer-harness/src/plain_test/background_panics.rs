@@ -33,6 +33,10 @@ fn all(scope: &Scope) -> Vec<PanicProblem> {
     PANICS.lock().get(&scope.id()).cloned().unwrap_or_default()
 }
 
+pub(super) fn newest(scope: &Scope) -> Option<PanicProblem> {
+    all(scope).pop()
+}
+
 pub(super) fn first(scope: &Scope) -> Option<PanicProblem> {
     all(scope).into_iter().next()
 }
@@ -55,7 +59,7 @@ pub(super) fn original_failure(scope: &Scope, own_failure: Problem) -> Problem {
     }
 }
 
-fn is_same(a: &PanicProblem, b: &PanicProblem) -> bool {
+pub(super) fn is_same(a: &PanicProblem, b: &PanicProblem) -> bool {
     a.location == b.location && a.message == b.message
 }
 

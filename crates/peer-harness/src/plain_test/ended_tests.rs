@@ -18,7 +18,7 @@ use peer_report::problem::Problem;
 use peer_runtime::resources::is_link_to_moved_dir;
 use peer_runtime::scope::{CleanupVerdict, OutputCollection, Scope};
 
-use super::{background_panics, evidence, provisional_bundles};
+use super::{background_panics, evidence};
 use crate::context::rerun::{self, IgnoreStatus};
 use crate::context::runner;
 use crate::event::RunNote;
@@ -114,9 +114,10 @@ pub(crate) fn end_returned_tests(has_failed: bool) {
 }
 
 /// Reports a test that is still running at the exit, if one of its threads has panicked. The panic
-/// hook of a server in this process may have called `exit`.
+/// hook of a server in this process may have called `exit`, so the report begins with the newest
+/// panic.
 pub(crate) fn report_unfinished(scope: &Scope) {
-    let Some(panic) = background_panics::first(scope) else {
+    let Some(panic) = background_panics::newest(scope) else {
         return;
     };
 
@@ -315,7 +316,8 @@ pub(crate) fn report_and_clean_up_all(run: RunResult) {
     if run.has_failed_test {
         save_unreported_output(&dumps);
     }
-    provisional_bundles::remove_all();
+    #[cfg(feature = "harness")]
+    super::provisional_bundles::remove_all();
     // In a failed run, any of the tests may be the one that has failed. The portable back end does
     // not learn the exit status.
     if run.has_passed && peer_base::os::IS_LINUX_BACKEND {

@@ -39,18 +39,6 @@ pub(super) fn capture(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome
     outcome
 }
 
-/// Like [`capture`], for a test that may go on and pass. It neither waits for the peers nor reads
-/// their stacks, and uses up nothing that a later report needs.
-pub(super) fn glance(scope: &Scope, problem: Problem) -> AttemptOutcome {
-    let took = scope.started_at().elapsed();
-    let failed_at = problem.at();
-
-    let mut outcome = AttemptOutcome::new(Some(problem), took, PeerSnapshots::capture(scope));
-    outcome.failed_at = Some(failed_at);
-    outcome.attempt.directory = scope.directory();
-    outcome
-}
-
 /// Whether a report would add anything to what libtest prints: shared servers, peers, a directory,
 /// or the hint that a handle has outlived the peer of an earlier test.
 pub(super) fn is_worth_a_report(scope: &Scope, outcome: &AttemptOutcome) -> bool {
@@ -81,7 +69,6 @@ pub(super) fn preview(scope: &Scope, outcome: &AttemptOutcome) -> AttemptOutcome
     let mut copy =
         AttemptOutcome::new(attempt.problem.clone(), attempt.took, outcome.peers.clone());
     copy.failed_at = outcome.failed_at;
-    copy.attempt.directory.clone_from(&attempt.directory);
     find_cause(scope, &mut copy);
     copy
 }

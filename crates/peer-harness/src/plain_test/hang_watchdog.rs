@@ -15,7 +15,7 @@ use peer_report::problem::Problem;
 use peer_runtime::scope::Scope;
 use peer_runtime::verdicts::warning::Warning;
 
-use super::{evidence, provisional_bundles};
+use super::evidence;
 use crate::context::runner;
 use crate::outcome::AttemptOutcome;
 use crate::report::{self, PlainTestReport};
@@ -138,7 +138,8 @@ fn report_interrupted() {
             report.confirm();
         }
     }
-    provisional_bundles::remove_all();
+    #[cfg(feature = "harness")]
+    super::provisional_bundles::remove_all();
 }
 
 /// Inspects the peers of a running test, whose own thread is at `trace`.

@@ -15,7 +15,7 @@ use peer_runtime::verdicts::verdict::VerdictContext;
 
 use super::ended_tests::{self, EndedTest};
 use super::hang_watchdog::HangWatchdog;
-use super::{background_panics, evidence, provisional_bundles};
+use super::{background_panics, evidence};
 use crate::context::runner;
 use crate::context::selection::TestFilter;
 use crate::event::RunNote;
@@ -159,8 +159,9 @@ impl PlainTest {
                 .try_lock()
                 .is_some_and(|state| state.watchers.is_none());
             if !has_ended {
-                background_panics::record(&self.scope, panic.clone());
-                provisional_bundles::write_once(&self.scope, panic);
+                background_panics::record(&self.scope, panic);
+                #[cfg(feature = "harness")]
+                super::provisional_bundles::update(&self.scope);
             }
             return;
         }
@@ -285,6 +286,8 @@ impl PlainTest {
         // already have been destroyed. Dropping the watch needs them, too, and would otherwise
         // start a second thread.
         threads::run_on_new_thread("peer-test-end", move || {
+            #[cfg(feature = "harness")]
+            super::provisional_bundles::remove(&scope);
             drop(state.forwarder);
             let connections = state.watchers.map(|watchers| {
                 drop(watchers.hangs);

@@ -22,12 +22,14 @@ use crate::bundle::{self, Bundle, BundleWriteError, core_files, source_excerpts}
 use crate::event::{RunNote, RunningAttempt, running};
 use crate::outcome::{AttemptOutcome, FinishedUnit, PeerSnapshots, ReportSubject};
 
-/// Whether the harness runs a test again after the attempt that gets a bundle.
+/// What follows the attempt that gets a bundle. This decides the name of the bundle.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum AttemptKind {
+    /// The harness runs the test again.
     Retried,
+    /// The attempt gives the result of its test.
     Final,
-    /// The attempt is still running, and may get another bundle.
+    /// The attempt is still running. It may pass, or get another bundle.
     Unfinished,
 }
 

@@ -30,13 +30,6 @@ struct PostponedReport {
     text: String,
 }
 
-#[derive(Clone, Copy)]
-enum BundleRole {
-    Final,
-    /// The bundle stays only if the process aborts.
-    Provisional,
-}
-
 pub(crate) struct PlainTestReport {
     report: Report,
     text: String,
@@ -44,20 +37,7 @@ pub(crate) struct PlainTestReport {
 
 impl PlainTestReport {
     /// Renders the failure of the test `name`, and writes its bundle.
-    pub(crate) fn new(name: &str, outcome: AttemptOutcome) -> Self {
-        Self::write(name, outcome, BundleRole::Final)
-    }
-
-    /// Like [`Self::new`], but leaves the usual name of the bundle to a later report.
-    pub(crate) fn provisional(name: &str, outcome: AttemptOutcome) -> Self {
-        Self::write(name, outcome, BundleRole::Provisional)
-    }
-
-    fn write(
-        name: &str,
-        mut outcome: AttemptOutcome,
-        #[cfg_attr(not(feature = "harness"), expect(unused_variables))] role: BundleRole,
-    ) -> Self {
+    pub(crate) fn new(name: &str, mut outcome: AttemptOutcome) -> Self {
         // Only the report of a panic is printed next to the output that libtest has captured. Any
         // other report must repeat that output, unless it was shown live.
         let is_panic = matches!(outcome.attempt.problem, Some(Problem::Panicked(_)));
@@ -74,11 +54,7 @@ impl PlainTestReport {
         finished.add_rerun_command();
         #[cfg(feature = "harness")]
         if crate::bundle::is_enabled() {
-            let kind = match role {
-                BundleRole::Final => super::bundle::AttemptKind::Final,
-                BundleRole::Provisional => super::bundle::AttemptKind::Unfinished,
-            };
-            let written = super::bundle::write(&mut finished, kind);
+            let written = super::bundle::write(&mut finished, super::bundle::AttemptKind::Final);
             if let Err(error) = written {
                 super::bundle::add_comments(&mut finished.report, [error.to_string()]);
             }
@@ -189,6 +165,18 @@ impl PlainTestReport {
             }
         }
     }
+}
+
+/// Writes a bundle for the running test `name`, and returns its page. Leaves the usual name of the
+/// bundle to a later report.
+#[cfg(feature = "harness")]
+pub(crate) fn write_provisional_bundle(name: &str, outcome: AttemptOutcome) -> Option<PathBuf> {
+    let verdict = outcome.attempt.verdict();
+    let mut finished = FinishedUnit::new(name, ReportSubject::PlainTest, verdict, vec![outcome]);
+    finished.add_rerun_command();
+    // The test may pass. If it fails, its report has the error of its own bundle.
+    let _ = super::bundle::write(&mut finished, super::bundle::AttemptKind::Unfinished);
+    finished.report.attempts.pop()?.bundle.page
 }
 
 /// Prints what a slow test is waiting for. This writes no bundle, because the test may yet pass.

@@ -67,6 +67,11 @@ impl DelayedDrops {
         state.awaits_report = !state.drops.is_empty();
     }
 
+    /// Whether [`Self::keep_for_report`] has kept drops that are not sent yet.
+    pub(crate) fn awaits_report(&self) -> bool {
+        self.0.lock().awaits_report
+    }
+
     /// Sends the drops, unless the test has returned. Its other threads may still make calls then.
     pub(crate) fn send_unless_kept(&self) {
         let mut state = self.0.lock();

@@ -189,7 +189,13 @@ impl Scope {
 
     /// Takes the first step of the stop now, for a scope that ends only later. Whatever the linked
     /// peers do until then is judged as a part of their final stop.
+    ///
+    /// Does nothing while the drops of objects wait for a report. That step would send them, and it
+    /// must cover their destructors, whose crashes are not those of a stop.
     pub async fn begin_final_stop(&self) {
+        if self.0.delayed_drops.awaits_report() {
+            return;
+        }
         Self::begin_stop(&[self], Survivors::Excluded, &mut no_deadline()).await;
         self.0.has_begun_final_stop.store(true, Ordering::SeqCst);
     }
@@ -219,7 +225,8 @@ impl Scope {
         };
         let mut unprepared = scopes.to_vec();
         if survivors == Survivors::Excluded {
-            // A peer that is never idle would otherwise be awaited twice.
+            // Do not repeat the first step after `begin_final_stop`, or a peer that is never idle
+            // would be awaited twice. That call has not covered the survivors.
             unprepared.retain(|scope| !scope.0.has_begun_final_stop.load(Ordering::SeqCst));
         }
         Self::begin_stop(&unprepared, survivors, too_late).await;
