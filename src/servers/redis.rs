@@ -9,6 +9,7 @@ mod lease;
 mod local_lock;
 mod marker;
 mod reply;
+mod scripts;
 mod search;
 mod test_lease;
 

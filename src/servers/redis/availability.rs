@@ -24,6 +24,10 @@ pub(super) enum UnavailableReason {
     HeldByCaller,
     /// A handle in this process has outlived its test.
     HeldUntilExit,
+    /// It has keys, and its test runs on this machine, but has lost the subscription.
+    HeldWithBrokenLease,
+    /// It is empty, but the server has no memory for its marker.
+    OutOfMemory,
     /// It has keys, and its last test has ended without a flush.
     LeftWithKeys,
     /// Its test has lost the subscription, and may or may not be alive.
@@ -45,6 +49,9 @@ impl DatabaseFacts {
         // A test without its subscription does not flush, so it can free only an empty database.
         if is_in_use && !self.has_keys {
             return Some(UnavailableReason::Leased);
+        }
+        if self.lock == LockState::Busy {
+            return Some(UnavailableReason::HeldWithBrokenLease);
         }
         if let Some(holder) = holder {
             let process = holder.describe_process();
@@ -69,13 +76,18 @@ impl UnavailableReason {
     }
 
     /// The lower the rank, the less the user risks by emptying the database. `None` if a test is
-    /// known to use it.
+    /// known to use it, or if it is empty.
     fn rank_for_emptying(&self) -> Option<u8> {
         match self {
             Self::LeftWithKeys => Some(0),
             Self::Disconnected { .. } => Some(1),
             Self::HasUnknownKeys => Some(2),
-            Self::Leased | Self::HasClients | Self::HeldByCaller | Self::HeldUntilExit => None,
+            Self::Leased
+            | Self::HasClients
+            | Self::HeldByCaller
+            | Self::HeldUntilExit
+            | Self::HeldWithBrokenLease
+            | Self::OutOfMemory => None,
         }
     }
 
@@ -90,6 +102,10 @@ impl UnavailableReason {
             Self::HeldUntilExit => {
                 format!("the handles to these have outlived their tests: {numbers}")
             }
+            Self::HeldWithBrokenLease => {
+                format!("running tests use these, but have lost their leases: {numbers}")
+            }
+            Self::OutOfMemory => format!("these are empty, but the memory is full: {numbers}"),
             Self::LeftWithKeys => {
                 format!("these have keys, perhaps of a killed or disconnected test: {numbers}")
             }
@@ -112,6 +128,16 @@ impl UnavailableDatabases {
 
     pub(super) fn may_become_free(&self) -> bool {
         self.0.iter().any(|(_, reason)| reason.may_end_by_itself())
+    }
+
+    /// Returns the setting of the server that a hint should offer to raise.
+    pub(super) fn limiting_setting(&self) -> &'static str {
+        let mut reasons = self.0.iter().map(|(_, reason)| reason);
+        if reasons.any(|reason| *reason == UnavailableReason::OutOfMemory) {
+            "maxmemory"
+        } else {
+            "databases"
+        }
     }
 
     /// Returns the database that a hint should offer to empty.
@@ -191,7 +217,12 @@ mod tests {
                 let mut facts = empty_database(marker, lock);
                 facts.has_keys = true;
                 facts.has_clients = true;
-                assert!(!facts.unavailable_reason().unwrap().may_end_by_itself());
+                let reason = facts.unavailable_reason().unwrap();
+                assert!(!reason.may_end_by_itself());
+                assert_eq!(
+                    reason.rank_for_emptying().is_none(),
+                    lock == LockState::Busy
+                );
 
                 facts.has_subscriber = true;
                 assert_eq!(facts.unavailable_reason(), Some(Leased));

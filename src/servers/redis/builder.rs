@@ -70,11 +70,10 @@ pub fn redis() -> Redis {
 ///
 /// While a test has database N, it subscribes to the channel `peer:lease:N`, and the key of that
 /// name in database 0 names its process. The process also locks an empty file `peer-redis-*.lock`
-/// in the temporary directory.
+/// in the temporary directory. That file stays there afterwards.
 ///
 /// Channels, scripts and `FLUSHALL` are not isolated there. `version` is checked. `setting`,
-/// `options`, TLS and clusters are refused. The user of the URL needs that channel and that key,
-/// transactions, `INFO`, `CLIENT LIST`, `PUBSUB NUMSUB` and `FLUSHDB`.
+/// `options`, TLS and clusters are refused.
 ///
 /// ## What is flushed
 /// A test flushes its database when it ends, also after a failure. Its proof of ownership is that
@@ -88,26 +87,43 @@ pub fn redis() -> Redis {
 /// The test then keeps its database, but the keys stay after its end. A note in its output says so,
 /// with the `redis-cli` command that frees the database. The keys of a killed test stay, too, and
 /// so do those of a database whose handle outlives its test. No later run removes them, because
-/// Redis cannot tell who has written a key.
+/// Redis cannot tell who has written a key. The command is a script, and answers `in use` instead
+/// of flushing while a test has the subscription.
 ///
 /// If such a database is empty, it is free once its test has ended. For a killed test, only the
-/// lock file proves that. So after a kill on another machine or in another container, the database
-/// needs the command even if it is empty.
+/// lock file proves that. So the database needs the command even if it is empty, if the test was
+/// killed on another machine, in another container or with another `TMPDIR`, or if the temporary
+/// directory has been cleared since.
 ///
 /// ## If no database is free
 /// A test waits for up to ten minutes if another test holds a database, or if an empty one has
 /// clients. It says so at once, and again after 10 s. Nextest shows only the later notes while the
 /// test runs. If no database can become free, the test fails at once. The error says why each
-/// database is unavailable, and has the command that frees one.
+/// database is unavailable, and has the command that frees one. It never offers a database whose
+/// test still holds the lock file. While the server is at its `maxmemory`, no database is free.
+///
+/// ## Permissions
+/// The user of the URL needs the channels `peer:lease:*`, and the commands `PING`, `SELECT`,
+/// `DBSIZE`, `INFO`, `CLIENT LIST`, `SUBSCRIBE`, `UNSUBSCRIBE`, `PUBSUB NUMSUB` and `FLUSHDB`.
+///
+/// For the keys `peer:lease:*`, it also needs `EVAL`, `GET`, `SET`, `APPEND` and `DEL`. If those
+/// keys, `EVAL` or `GET` are forbidden, the lease is weaker, because it has only the subscription
+/// and the lock file:
+///
+/// - If a test has lost its connections while its database is empty, a run that cannot see its lock
+///   file can take that database, and flush the keys of both tests.
+/// - The test does not notice a `SWAPDB` between its last check and its flush.
+///
+/// The command that frees a database always needs `EVAL`.
 ///
 /// ## What a test cannot know
 /// - Another application's database looks free while it is empty and has no client. Any key that
 ///   arrives there during a lease is flushed with those of the test. So prefer a server that only
 ///   tests use.
-/// - A restart without persistence removes all leases. A test renews its key within 0.1 s, or when
-///   it resumes from a pause. Until then, a run that cannot see its lock file can take the same
-///   database. Neither test flushes it afterwards, but the second one does if it ends before the
-///   renewal.
+/// - A restart without `appendfsync always` can remove the keys of the leases. A test renews its
+///   key within 0.1 s, or when it resumes from a pause. Until then, a run that cannot see its lock
+///   file can take the same database. Neither test flushes it afterwards, but the second one does
+///   if it ends before the renewal.
 /// - Earlier releases of `peer` respect only the subscription, the keys and the clients of a
 ///   database. They take an empty one whose test is paused and has lost its connections.
 #[derive(Clone, Debug, Default)]

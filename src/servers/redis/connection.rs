@@ -6,10 +6,18 @@ use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use super::reply::{RedisReply, read_reply};
-use crate::servers::error::{ErrorKind, Result};
+use crate::servers::error::{Error, ErrorKind, Result};
 use crate::servers::url::DatabaseUrl;
 
 const IO_TIME_LIMIT: Duration = Duration::from_secs(60);
+
+#[derive(PartialEq, Eq)]
+pub(super) enum ConnectionState {
+    Ready,
+    /// The server runs a slow script, or loads its data.
+    ServerBusy,
+    Lost,
+}
 
 pub(super) struct RedisConnection(BufReader<TcpStream>);
 
@@ -42,21 +50,25 @@ impl RedisConnection {
 
     /// Like [`request`](Self::request), but the server's error is an error, too.
     pub(super) fn command(&mut self, words: &[&str]) -> Result<String> {
-        self.request(words)?.map_err(|why| {
-            ErrorKind::Statement.error(format!("Redis refused `{}`: {why}", words[0]))
-        })
+        self.request(words)?
+            .map_err(|why| refused_command(words[0], &why))
     }
 
-    /// Runs the commands in one transaction, and returns the values of all replies. Returns `None`
-    /// if a watched key has changed. Do not use the connection after an error.
-    pub(super) fn transaction(&mut self, commands: &[&[&str]]) -> Result<Option<String>> {
-        // Each reply is checked at once: if `MULTI` is forbidden, the commands must not run alone.
-        self.command(&["MULTI"])?;
-        for words in commands {
-            self.command(words)?;
+    /// Whether the server runs the command. Fails if it is too busy to tell.
+    pub(super) fn is_accepted(&mut self, words: &[&str]) -> Result<bool> {
+        match self.request(words)? {
+            Err(why) if is_temporary_refusal(&why) => Err(refused_command(words[0], &why)),
+            reply => Ok(reply.is_ok()),
         }
-        let replies = self.command(&["EXEC"])?;
-        Ok(Some(replies).filter(|replies| !replies.is_empty()))
+    }
+
+    /// Only an I/O error counts as a loss. The server's error arrives on a working connection.
+    pub(super) fn ping(&mut self) -> ConnectionState {
+        match self.request(&["PING"]) {
+            Err(_) => ConnectionState::Lost,
+            Ok(Err(why)) if is_temporary_refusal(&why) => ConnectionState::ServerBusy,
+            Ok(_) => ConnectionState::Ready,
+        }
     }
 
     /// Whether the database `number` has keys. Selects database 0 afterwards.
@@ -89,6 +101,14 @@ impl RedisConnection {
             .map_err(lost)?;
         read_reply(&mut self.0).map_err(lost)
     }
+}
+
+pub(super) fn refused_command(name: &str, why: &str) -> Error {
+    ErrorKind::Statement.error(format!("Redis refused `{name}`: {why}"))
+}
+
+fn is_temporary_refusal(why: &str) -> bool {
+    why.starts_with("BUSY ") || why.starts_with("LOADING ")
 }
 
 fn connect_to_any_address(url: &DatabaseUrl) -> io::Result<TcpStream> {

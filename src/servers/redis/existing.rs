@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use super::connection::RedisConnection;
 use super::marker::lease_name;
+use super::scripts::may_use_markers;
 use crate::servers::blocking::run_on_thread;
 use crate::servers::error::{ErrorKind, Result};
 use crate::servers::url::DatabaseUrl;
@@ -18,6 +19,8 @@ pub(super) struct ExistingServer {
     pub(super) address: SocketAddr,
     /// The databases that tests may lease, in the order in which they try them.
     pub(super) databases: Vec<u16>,
+    /// Whether the user of the URL may keep [markers](super::marker).
+    pub(super) uses_markers: bool,
     /// The name of the server's command-line client.
     client_program: &'static str,
 }
@@ -55,6 +58,7 @@ impl ExistingServer {
                 url,
                 address,
                 databases,
+                uses_markers: may_use_markers(&mut connection)?,
                 client_program,
             })
         })
@@ -69,7 +73,11 @@ impl ExistingServer {
         RedisConnection::open(&self.database_url(number))
     }
 
-    /// Returns the shell command that empties a database and removes its marker.
+    /// Returns the shell command that empties a database and removes its marker, unless a test has
+    /// subscribed to its lease.
+    ///
+    /// It is one script, because `redis-cli -n` sends its command to database 0 after a failed
+    /// `AUTH` or `SELECT`.
     pub(super) fn command_to_free(&self, number: u16) -> String {
         let host = quote_for_shell(&self.url.host);
         let mut client = format!("{} -h {host} -p {}", self.client_program, self.url.port());
@@ -79,9 +87,17 @@ impl ExistingServer {
             }
             client += " --askpass";
         }
-        // In the other order, a test could take the database between the two commands.
-        let marker = lease_name(number);
-        format!("{client} -n {number} FLUSHDB && {client} DEL {marker}")
+
+        let name = lease_name(number);
+        let mut script = format!(
+            "local r = redis.call; \
+             if r('PUBSUB','NUMSUB','{name}')[2] > 0 then return 'in use' end; \
+             r('SELECT',{number}); r('FLUSHDB'); "
+        );
+        if self.uses_markers {
+            script += &format!("r('SELECT',0); r('DEL','{name}'); ");
+        }
+        format!("{client} EVAL \"{script}return 'OK'\" 0")
     }
 }
 
@@ -111,8 +127,8 @@ fn find_highest_database(connection: &mut RedisConnection) -> Result<u16> {
     let mut highest = 0_u16;
     for bit in (0..u16::BITS).rev() {
         let number = highest | (1 << bit);
-        let selected = connection.request(&["SELECT", &number.to_string()])?;
-        if selected.is_ok() {
+        let exists = connection.is_accepted(&["SELECT", &number.to_string()])?;
+        if exists {
             highest = number;
         }
     }

@@ -29,7 +29,8 @@ impl fmt::Display for LockId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LockState {
     Acquired(LockId),
-    /// Another test on this machine uses the database, or is examining it.
+    /// Another test on this machine uses the database. For [`LockPurpose::Lease`], it may also be
+    /// examining it.
     Busy,
     /// This machine has no place for the file. The lease then relies on the server alone.
     Unavailable,
@@ -44,6 +45,14 @@ impl LockState {
     }
 }
 
+#[derive(Clone, Copy)]
+pub(super) enum LockPurpose {
+    Lease,
+    /// Only finds out whether a test has the database. Several searches can do that at once, so
+    /// they do not take each other for its test.
+    Examine,
+}
+
 /// Holds the lock until it is dropped, if its state is [`LockState::Acquired`].
 pub(super) struct LocalLock {
     file: Option<File>,
@@ -51,14 +60,18 @@ pub(super) struct LocalLock {
 }
 
 impl LocalLock {
-    pub(super) fn try_acquire(server: SocketAddr, number: u16) -> Self {
+    pub(super) fn try_acquire(server: SocketAddr, number: u16, purpose: LockPurpose) -> Self {
         let Some((file, id)) = open_lock_file(server, number) else {
             return Self {
                 file: None,
                 state: LockState::Unavailable,
             };
         };
-        let state = match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+        let operation = match purpose {
+            LockPurpose::Lease => FlockOperation::NonBlockingLockExclusive,
+            LockPurpose::Examine => FlockOperation::NonBlockingLockShared,
+        };
+        let state = match flock(&file, operation) {
             Ok(()) => LockState::Acquired(id),
             Err(Errno::WOULDBLOCK) => LockState::Busy,
             Err(_) => LockState::Unavailable,

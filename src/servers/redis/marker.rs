@@ -7,7 +7,6 @@
 //! Earlier releases keep a time in this key, and flush a database whose keys are older than that
 //! time. So a marker must never be a number. A number that they have left counts as `ended`.
 
-use std::fmt;
 use std::hash::{BuildHasher, RandomState};
 
 use rustix::system::uname;
@@ -60,45 +59,48 @@ impl LeaseHolder {
 }
 
 /// The value of a marker. That of a missing one is empty.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct LeaseMarker(Vec<LeaseHolder>);
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct LeaseMarker(String);
 
 impl LeaseMarker {
     pub(super) fn parse(value: &str) -> Self {
-        let words = value.split_whitespace();
-        Self(words.map(|word| LeaseHolder(word.to_owned())).collect())
+        Self(value.to_owned())
+    }
+
+    pub(super) fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    fn holders(&self) -> impl Iterator<Item = LeaseHolder> {
+        let words = self.0.split_whitespace();
+        words.map(|word| LeaseHolder(word.to_owned()))
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.holders().next().is_none()
     }
 
     pub(super) fn contains(&self, holder: &LeaseHolder) -> bool {
-        self.0.contains(holder)
+        self.holders().any(|other| other == *holder)
     }
 
     pub(super) fn has_other_than(&self, holder: &LeaseHolder) -> bool {
-        self.0.iter().any(|other| other != holder)
+        self.holders().any(|other| other != *holder)
     }
 
     /// Returns a test that may still run, given that this process has got `own_lock`.
-    pub(super) fn possibly_live_holder(&self, own_lock: Option<LockId>) -> Option<&LeaseHolder> {
-        self.0.iter().find(|holder| !holder.has_ended(own_lock))
+    pub(super) fn possibly_live_holder(&self, own_lock: Option<LockId>) -> Option<LeaseHolder> {
+        self.holders().find(|holder| !holder.has_ended(own_lock))
     }
 
-    pub(super) fn remove(&mut self, holder: &LeaseHolder) {
-        self.0.retain(|other| other != holder);
+    pub(super) fn without(&self, holder: &LeaseHolder) -> Self {
+        let others = self.holders().filter(|other| other != holder);
+        let words: Vec<String> = others.map(|other| other.0).collect();
+        Self(words.join(" "))
     }
 
     /// Records that a test has left keys. Another test in the same database then does not flush it.
     pub(super) fn add_ended_test(&mut self) {
-        self.0.push(LeaseHolder(ENDED_TEST_WORD.to_owned()));
-    }
-}
-
-impl fmt::Display for LeaseMarker {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let words: Vec<&str> = self.0.iter().map(LeaseHolder::as_str).collect();
-        f.write_str(&words.join(" "))
+        self.0 += &format!(" {ENDED_TEST_WORD}");
     }
 }

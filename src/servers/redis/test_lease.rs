@@ -116,7 +116,8 @@ fn no_free_database(server: &ExistingServer, unavailable: &UnavailableDatabases)
         "the server of `{URL_VARIABLE}` has no empty database for this test, apart from 0 and \
          that of the URL{unavailable}"
     );
-    let mut help = "raise the server's setting `databases`".to_owned();
+    let setting = unavailable.limiting_setting();
+    let mut help = format!("raise the server's setting `{setting}`");
     if let Some(number) = unavailable.best_to_empty() {
         let command = server.command_to_free(number);
         help += &format!(", or, if nothing needs database {number}, empty it with `{command}`");

@@ -12,7 +12,8 @@ use support::*;
 pub(super) const WAITS: &str = "waits for a database";
 
 /// Takes a database for each line `lease` of its input, and sends other lines as commands to the
-/// newest one. Keeps the handle for ever after `leak`.
+/// newest one. Keeps the handle for ever after `leak`. After `lease and cancel`, the next line
+/// cancels the request.
 #[peer_test(timetrap = "off")]
 #[ignore = "run by another test"]
 async fn driven() -> peer::Result {
@@ -27,6 +28,14 @@ async fn driven() -> peer::Result {
                 let new = redis().database().await?;
                 println!("got database {}", new.number());
                 database = Some(new);
+            }
+            "lease and cancel" => {
+                let next_line = || std::io::stdin().read_line(&mut String::new());
+                tokio::select! {
+                    _ = redis().database() => panic!("the request has ended"),
+                    _ = tokio::task::spawn_blocking(next_line) => {}
+                }
+                println!("has cancelled");
             }
             "leak" => std::mem::forget(database.clone()),
             command => {
@@ -46,7 +55,7 @@ pub(super) enum Machine {
 }
 
 impl Machine {
-    fn temporary_directory(self) -> PathBuf {
+    pub(super) fn temporary_directory(self) -> PathBuf {
         let directory = priv_dir().unwrap().join(format!("{self:?}"));
         std::fs::create_dir_all(&directory).unwrap();
         directory
@@ -75,10 +84,10 @@ pub(super) async fn keys(server: &RedisServer, number: u16) -> Vec<String> {
     keys
 }
 
-/// Ends all connections of a kind: `pubsub` or `normal`.
-pub(super) async fn kill_clients(server: &RedisServer, kind: &str) {
+/// Ends all connections of a kind: `pubsub` or `normal`. Returns their number.
+pub(super) async fn kill_clients(server: &RedisServer, kind: &str) -> usize {
     let words = ["CLIENT", "KILL", "TYPE", kind];
-    server.command(words).await.unwrap();
+    server.command(words).await.unwrap().parse().unwrap()
 }
 
 pub(super) fn test_command(url: &str, machine: Machine) -> Command {
