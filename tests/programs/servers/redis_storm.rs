@@ -110,6 +110,7 @@ impl Storm<'_> {
                 let index = self.choose_test(|state| state != TestState::PausedDuringFinish)?;
                 let test = self.tests.remove(index);
                 test.driven.process.kill().await.unwrap();
+                self.count("killed tests");
             }
             Step::Pause => {
                 let index = self.choose_test(|state| state == TestState::Running)?;
@@ -121,7 +122,8 @@ impl Storm<'_> {
                 self.resume_test(index).await;
             }
             Step::LoseSubscriptions => {
-                kill_clients(&self.server, "pubsub").await;
+                let subscriptions = kill_clients(&self.server, "pubsub").await;
+                self.count_many("lost subscriptions", subscriptions);
                 for test in &mut self.tests {
                     // At its end, a test holds its lease through an ordinary connection.
                     if test.state != TestState::PausedDuringFinish {
@@ -130,13 +132,18 @@ impl Storm<'_> {
                 }
             }
             Step::LoseConnections => {
-                kill_clients(&self.server, "pubsub").await;
-                kill_clients(&self.server, "normal").await;
+                let subscriptions = kill_clients(&self.server, "pubsub").await;
+                let others = kill_clients(&self.server, "normal").await;
+                self.count_many("lost subscriptions", subscriptions);
+                self.count_many("lost other connections", others);
                 self.record_break_of_all_leases();
             }
             Step::Restart => {
+                let old_run = server_info(&self.server, "run_id").await;
                 self.server.kill().await.unwrap();
                 self.server.restart().await.unwrap();
+                assert_ne!(server_info(&self.server, "run_id").await, old_run);
+                self.count_many("tests during a restart", self.tests.len());
                 self.record_break_of_all_leases();
                 if !self.is_persistent {
                     self.expected_keys.clear();
@@ -274,7 +281,11 @@ impl Storm<'_> {
     }
 
     fn count(&mut self, event: &str) {
-        *self.tally.entry(event.to_owned()).or_default() += 1;
+        self.count_many(event, 1);
+    }
+
+    fn count_many(&mut self, event: &str, times: usize) {
+        *self.tally.entry(event.to_owned()).or_default() += times;
     }
 
     async fn check(&self, history: &str) {
@@ -335,6 +346,13 @@ async fn run_storm(seed: u64, tally: &mut Tally) -> peer::Result {
     Ok(storm.server.stop().await?)
 }
 
+async fn server_info(server: &RedisServer, field: &str) -> String {
+    let info = server.command(["INFO", "server"]).await.unwrap();
+    let prefix = format!("{field}:");
+    let value = info.lines().find_map(|line| line.strip_prefix(&prefix));
+    value.unwrap().to_owned()
+}
+
 fn number_in_variable(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().unwrap())
 }
@@ -349,12 +367,19 @@ async fn no_fault_costs_a_key() -> peer::Result {
     }
 
     let server = redis_with_databases(1).start().await?;
-    let info = server.command(["INFO", "server"]).await?;
-    let mut lines = info.lines();
-    let version = lines.find_map(|line| line.strip_prefix("redis_version:"));
-    println!("{storms} storms with Redis {}: {tally:?}", version.unwrap());
-    for event in ["flushed keys", "ends after a break", "UserWrites"] {
-        assert!(tally.contains_key(event), "no {event}: {tally:?}");
+    let version = server_info(&server, "redis_version").await;
+    println!("{storms} storms with Redis {version}: {tally:?}");
+    for event in [
+        "flushed keys",
+        "ends after a break",
+        "UserWrites",
+        "killed tests",
+        "lost subscriptions",
+        "lost other connections",
+        "tests during a restart",
+    ] {
+        let times = tally.get(event).copied().unwrap_or_default();
+        assert!(times > 0, "no {event}: {tally:?}");
     }
     Ok(())
 }
