@@ -26,7 +26,7 @@ pub(super) enum UnavailableReason {
     HeldUntilExit,
     /// It has keys, and its test runs on this machine, but has lost the subscription.
     HeldWithBrokenLease,
-    /// It is empty, but the server has no memory for its marker.
+    /// It is empty, but the server has no memory for a lease.
     OutOfMemory,
     /// It has keys, and its last test has ended without a flush.
     LeftWithKeys,

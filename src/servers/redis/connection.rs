@@ -107,6 +107,11 @@ pub(super) fn refused_command(name: &str, why: &str) -> Error {
     ErrorKind::Statement.error(format!("Redis refused `{name}`: {why}"))
 }
 
+/// In the error of a script, the word is not always the first one.
+pub(super) fn is_out_of_memory(why: &str) -> bool {
+    why.contains("OOM ")
+}
+
 fn is_temporary_refusal(why: &str) -> bool {
     why.starts_with("BUSY ") || why.starts_with("LOADING ")
 }

@@ -59,10 +59,17 @@ pub(super) struct DatabaseLease {
     _lock: LocalLock,
 }
 
+/// Two connections that have subscribed to the channel of a lease.
+pub(super) struct Subscription {
+    /// Its loss breaks the lease. It must unsubscribe before it can send the flush.
+    pub(super) subscriber: RedisConnection,
+    /// Stays subscribed during the flush, or a waiting test would conclude that the keys stay. It
+    /// subscribes at the start, because Redis 8 refuses that once its memory is full.
+    pub(super) substitute: RedisConnection,
+}
+
 enum LeaseState {
-    Unbroken {
-        subscriber: RedisConnection,
-    },
+    Unbroken(Subscription),
     Broken {
         reason: &'static str,
         /// A client of the database, which shows other machines that the test is alive.
@@ -84,11 +91,10 @@ enum DatabaseContent {
 }
 
 impl DatabaseLease {
-    /// `subscriber` has subscribed to the channel of the lease.
     pub(super) fn new(
         server: ExistingServer,
         number: u16,
-        subscriber: RedisConnection,
+        subscription: Subscription,
         counts: CommandCounts,
         lock: LocalLock,
     ) -> Self {
@@ -97,7 +103,7 @@ impl DatabaseLease {
             number,
             name: lease_name(number),
             holder: LeaseHolder::new(lock.state.acquired_id()),
-            state: LeaseState::Unbroken { subscriber },
+            state: LeaseState::Unbroken(subscription),
             marker_connection: None,
             swapdb_at_start: counts.swapdb,
             flushall_at_last_write: counts.flushall,
@@ -146,10 +152,10 @@ impl DatabaseLease {
 
     /// Marks the lease as broken if its subscription has ended.
     fn check_subscription(&mut self) -> ConnectionState {
-        let LeaseState::Unbroken { subscriber } = &mut self.state else {
+        let LeaseState::Unbroken(subscription) = &mut self.state else {
             return ConnectionState::Lost;
         };
-        let state = subscriber.ping();
+        let state = subscription.subscriber.ping();
         if state == ConnectionState::Lost {
             self.mark_broken(CONNECTION_LOST);
         }
@@ -208,7 +214,7 @@ impl DatabaseLease {
     }
 
     fn mark_broken(&mut self, reason: &'static str) {
-        if matches!(self.state, LeaseState::Unbroken { .. }) {
+        if matches!(self.state, LeaseState::Unbroken(_)) {
             self.state = LeaseState::Broken {
                 reason,
                 presence: None,
@@ -218,15 +224,14 @@ impl DatabaseLease {
 
     /// Empties the database and removes the marker, both only if the lease has never broken.
     fn flush(&mut self) -> Result {
-        let subscriber = match &mut self.state {
-            LeaseState::Unbroken { subscriber } => subscriber,
+        let Subscription {
+            subscriber,
+            substitute,
+        } = match &mut self.state {
+            LeaseState::Unbroken(subscription) => subscription,
             LeaseState::Broken { reason, .. } => return Err(broken_lease(reason)),
         };
 
-        // A subscriber can send no other commands. Without a substitute, a waiting test would
-        // conclude that the keys stay.
-        let mut substitute = self.server.connect(0)?;
-        substitute.command(&["SUBSCRIBE", &self.name])?;
         subscriber.command(&["UNSUBSCRIBE", &self.name])?;
 
         if CommandCounts::read(subscriber)?.swapdb != self.swapdb_at_start {

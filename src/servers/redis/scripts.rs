@@ -3,7 +3,7 @@
 //! They are scripts, because a transaction cannot depend on `INFO`, and Redis 7.0 refuses each
 //! transaction once its memory is full. Each needs a connection to database 0.
 
-use super::connection::{RedisConnection, refused_command};
+use super::connection::{RedisConnection, is_out_of_memory, refused_command};
 use super::marker::{LeaseMarker, lease_name};
 use crate::servers::error::{ErrorKind, Result};
 
@@ -84,7 +84,7 @@ pub(super) fn replace_marker(
     match connection.request(&["EVAL", REPLACE_MARKER_SCRIPT, "1", &name, seen, new])? {
         Ok(reply) if reply == "1" => Ok(MarkerUpdate::Done),
         Ok(_) => Ok(MarkerUpdate::Outdated),
-        Err(why) if why.contains("OOM ") => Ok(MarkerUpdate::OutOfMemory),
+        Err(why) if is_out_of_memory(&why) => Ok(MarkerUpdate::OutOfMemory),
         Err(why) => Err(refused_command("EVAL", &why)),
     }
 }

@@ -1,9 +1,9 @@
 //! Finds a free database of an existing server, and begins its lease.
 
 use super::availability::{DatabaseFacts, UnavailableDatabases, UnavailableReason};
-use super::connection::RedisConnection;
+use super::connection::{RedisConnection, is_out_of_memory, refused_command};
 use super::existing::{CommandCounts, ExistingServer};
-use super::lease::DatabaseLease;
+use super::lease::{DatabaseLease, Subscription};
 use super::local_lock::{LocalLock, LockPurpose};
 use super::marker::{LeaseMarker, lease_name};
 use super::scripts::{DatabaseSnapshot, MarkerUpdate, read_database};
@@ -70,16 +70,24 @@ fn try_lease(
         return Ok(Err(reason));
     }
 
-    let mut subscriber = server.connect(0)?;
-    subscriber.command(&["SUBSCRIBE", &name])?;
+    let Some(mut subscriber) = subscribe(server, &name)? else {
+        return Ok(Err(UnavailableReason::OutOfMemory));
+    };
     // Earlier releases ignore the marker. Of two subscribers, at least the later one sees both.
     if count_subscribers(connection, &name)? != 1 {
         subscriber.command(&["UNSUBSCRIBE", &name])?;
         return Ok(Err(UnavailableReason::Leased));
     }
+    let Some(substitute) = subscribe(server, &name)? else {
+        return Ok(Err(UnavailableReason::OutOfMemory));
+    };
+    let subscription = Subscription {
+        subscriber,
+        substitute,
+    };
 
     let counts = CommandCounts::read(connection)?;
-    let lease = DatabaseLease::new(server.clone(), number, subscriber, counts, lock);
+    let lease = DatabaseLease::new(server.clone(), number, subscription, counts, lock);
     match lease.enter_marker(connection, &facts.marker)? {
         MarkerUpdate::Done => {}
         MarkerUpdate::Outdated => return Ok(Err(UnavailableReason::Leased)),
@@ -91,6 +99,16 @@ fn try_lease(
         return Ok(Err(UnavailableReason::HasUnknownKeys));
     }
     Ok(Ok(lease))
+}
+
+/// Returns `None` if the server has no memory for the subscription.
+fn subscribe(server: &ExistingServer, channel: &str) -> Result<Option<RedisConnection>> {
+    let mut connection = server.connect(0)?;
+    match connection.request(&["SUBSCRIBE", channel])? {
+        Ok(_) => Ok(Some(connection)),
+        Err(why) if is_out_of_memory(&why) => Ok(None),
+        Err(why) => Err(refused_command("SUBSCRIBE", &why)),
+    }
 }
 
 fn count_subscribers(connection: &mut RedisConnection, channel: &str) -> Result<u64> {

@@ -167,7 +167,7 @@ async fn the_users_keys_survive_each_break() -> peer::Result {
     for lease_break in [LostSubscription, Restart, RemovedMarker, Swap] {
         let test = DrivenTest::holding(&url, Here).await;
         match lease_break {
-            LostSubscription => assert_eq!(kill_clients(&server, "pubsub").await, 1),
+            LostSubscription => assert_ne!(kill_clients(&server, "pubsub").await, 0),
             Restart => server.restart().await?,
             RemovedMarker => drop(server.command(["DEL", MARKER]).await?),
             Swap => test.run("SWAPDB 1 2").await,
@@ -346,7 +346,7 @@ async fn an_error_at_the_start_of_a_lease_leaves_no_marker() -> peer::Result {
 async fn a_key_that_arrives_just_before_the_lease_stays() {
     let server = server_with_one_database().await;
     let gate = Arc::new(Barrier::new(2));
-    let port = start_proxy(&server, "\nSUBSCRIBE", Arc::clone(&gate));
+    let port = start_proxy(&server, FIRST_MARKER_REQUEST, Arc::clone(&gate));
     let test = DrivenTest::start(&format!("redis://127.0.0.1:{port}"), Here).await;
 
     let outcome = test.lease();
