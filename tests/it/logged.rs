@@ -182,6 +182,17 @@ fn an_unusable_record_changes_no_verdict_and_hides_nothing() {
 }
 
 #[test]
+fn a_file_that_is_no_record_is_named_and_unchanged() {
+    let project = Project::new();
+    std::fs::write(project.record(), "mine").unwrap();
+    for test in ["annotated", "plain"] {
+        let text = run(&mut project.command(test, &[REFUSAL])).passed().text();
+        says(&text, &[project.record().to_str().unwrap()]);
+    }
+    assert_eq!(std::fs::read(project.record()).unwrap(), b"mine");
+}
+
+#[test]
 fn the_headline_is_the_failure_alone() {
     let mut command = Project::new().command("annotated", &[REFUSAL, BUG]);
     command.env("FAILS", "1");

@@ -47,6 +47,14 @@ fn suppress_unused_line(name: &str) {
     }
 }
 
+/// Prints a line about the setup of the run, unless a process of the run has printed it.
+pub(crate) fn print_once_per_run(line: String) {
+    let is_first = once_per_run::try_claim(&line);
+    if is_first {
+        print_line(line);
+    }
+}
+
 /// Checks the variables. It runs before `main`, so that it also covers a run whose tests never call
 /// this library.
 pub(crate) fn check_environment(args: &[OsString]) {
@@ -58,10 +66,7 @@ pub(crate) fn check_environment(args: &[OsString]) {
     }
 
     for line in lines {
-        let is_first = once_per_run::try_claim(&line);
-        if is_first {
-            print_line(line);
-        }
+        print_once_per_run(line);
     }
 
     EXIT_CHECK.get_or_init(|| ExitCheck {

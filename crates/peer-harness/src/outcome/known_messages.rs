@@ -6,7 +6,9 @@
 mod table;
 
 use std::collections::{BTreeSet, VecDeque};
+use std::io;
 use std::path::PathBuf;
+use std::sync::Once;
 
 use peer_base::util::io_thread;
 use peer_report::cause::node_facts::{LogFacts, contains_mark};
@@ -18,6 +20,7 @@ use self::table::ShapeTable;
 use super::node_statuses;
 use super::peer_snapshots::PeerSnapshots;
 use crate::context::{runner, target_paths};
+use crate::variable_check;
 
 /// The variable that names another directory for the record, or turns it off.
 const VARIABLE: &str = "PEER_KNOWN_MESSAGES";
@@ -29,6 +32,9 @@ pub(crate) const TAIL_BYTES: usize = 32 << 10;
 const EXCEPTION_LINES: usize = 200;
 /// The most exceptions of one peer that are recorded.
 const MAX_EXCEPTIONS: usize = 8;
+
+/// Lets this process say only once that the file is no record.
+static REFUSAL_NOTE: Once = Once::new();
 
 /// The end of what each peer of a test has printed.
 #[derive(Default)]
@@ -98,16 +104,30 @@ impl LoggedShapes {
         self.0.extend(other.0);
     }
 
-    /// Adds the shapes to the record. Errors are ignored, because they change only the order in
-    /// which a later report lists its messages.
+    /// Adds the shapes to the record. Errors of the file system are ignored, because they change
+    /// only the order in which a later report lists its messages.
     pub(crate) fn record(self) {
         if self.0.is_empty() {
             return;
         }
-        let Some(Ok(table)) = path().map(|path| ShapeTable::create(&path)) else {
+        let Some(path) = path() else {
             return;
         };
-        let _ = self.0.into_iter().try_for_each(|shape| table.insert(shape));
+        match ShapeTable::create(&path) {
+            Ok(table) => {
+                let _ = self.0.into_iter().try_for_each(|shape| table.insert(shape));
+            }
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                REFUSAL_NOTE.call_once(|| {
+                    variable_check::print_once_per_run(format!(
+                        "`peer` does not recognize the file `{}`, and records no known messages \
+                         until you delete it",
+                        path.display()
+                    ));
+                });
+            }
+            Err(_) => {}
+        }
     }
 }
 
