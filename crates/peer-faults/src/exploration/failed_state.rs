@@ -14,35 +14,33 @@ const DIRECTORY_NAME: &str = "crash-state";
 /// The directories that this process has chosen for crash states.
 static CHOSEN: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
-/// Returns an empty directory `crash-state`. If the test has its own files under that name, tries
-/// `crash-state-2` and so on. `make_dir` creates a missing directory in that of the test.
+/// Returns an empty directory `crash-state`. If the test has used that name for anything, tries
+/// `crash-state-2` and so on. `planned_dir` returns the path for a name in the test's directory,
+/// and `make_dir` creates it.
 ///
 /// Proof of ownership: a directory is emptied only if this process has written the state of an
 /// earlier exploration into it.
 pub(super) fn prepare_directory(
+    planned_dir: impl Fn(&str) -> Option<PathBuf>,
     make_dir: impl Fn(&str) -> Result<PathBuf, Error>,
 ) -> Result<PathBuf, Error> {
     let mut chosen = CHOSEN.lock();
     let mut name = DIRECTORY_NAME.to_owned();
     let mut number = 1_u32;
-    loop {
-        let directory = make_dir(&name)?;
-        if chosen.contains(&directory) {
-            resources::remove(&directory).map_err(io_error("remove an earlier crash state"))?;
-            return make_dir(&name);
+    while let Some(path) = planned_dir(&name)
+        && path.symlink_metadata().is_ok()
+    {
+        if chosen.contains(&path) {
+            resources::remove(&path).map_err(io_error("remove an earlier crash state"))?;
+            break;
         }
-
-        let mut entries = directory
-            .read_dir()
-            .map_err(io_error("keep the crash state"))?;
-        if entries.next().is_none() && !directory.is_symlink() {
-            chosen.insert(directory.clone());
-            return Ok(directory);
-        }
-
         number += 1;
         name = format!("{DIRECTORY_NAME}-{number}");
     }
+
+    let directory = make_dir(&name)?;
+    chosen.insert(directory.clone());
+    Ok(directory)
 }
 
 #[cfg(test)]
@@ -62,10 +60,15 @@ mod tests {
         };
         let of_test = make_dir(DIRECTORY_NAME).unwrap().join("rows");
         fs::write(&of_test, "mine").unwrap();
+        make_dir("crash-state-2").unwrap();
+        fs::write(parent.join("crash-state-3"), "mine").unwrap();
+        std::os::unix::fs::symlink("missing", parent.join("crash-state-4")).unwrap();
+        let planned_dir = |name: &str| Some(parent.join(name));
 
-        let first = prepare_directory(make_dir).unwrap();
+        let first = prepare_directory(planned_dir, make_dir).unwrap();
+        assert_eq!(first, parent.join("crash-state-5"));
         fs::write(first.join("rows"), "state").unwrap();
-        assert_eq!(prepare_directory(make_dir).unwrap(), first);
+        assert_eq!(prepare_directory(planned_dir, make_dir).unwrap(), first);
 
         assert!(of_test.exists() && !first.join("rows").exists());
         fs::remove_dir_all(parent).unwrap();

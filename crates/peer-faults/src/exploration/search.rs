@@ -315,7 +315,10 @@ impl Search<'_> {
     /// Leaves the files of a state in the test's directory, as they are before any recovery.
     async fn keep_files(&self, disk: DiskState) -> Result<(), Error> {
         let test = &self.checker.test;
-        let directory = failed_state::prepare_directory(|name| test.make_dir(name))?;
+        let directory = failed_state::prepare_directory(
+            |name| test.planned_dir(name),
+            |name| test.make_dir(name),
+        )?;
         write_state(test, disk, directory).await
     }
 
