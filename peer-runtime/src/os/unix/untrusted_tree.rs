@@ -8,7 +8,7 @@ use std::fs::{self, File, Metadata, Permissions};
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt, fchown, lchown, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown, lchown, symlink};
 use std::path::Path;
 
 use peer_keeper::os::UserCredentials;
@@ -114,25 +114,27 @@ pub(crate) fn chown_tree(directory: &Path, user: &UserCredentials) -> io::Result
 
 /// Moves a directory, also to another file system. After a failed copy, `from` is unchanged.
 ///
-/// Proof of ownership: the caller has created `from`, and `to` has a copy of each of its entries.
+/// Proof of ownership: the caller has created `from`, and `to` has a copy of each of its entries,
+/// except perhaps of fifos and sockets, which hold no data.
 pub(crate) fn move_tree(from: &Path, to: &Path) -> io::Result<()> {
     match fs::rename(from, to) {
         Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
-            copy_tree(from, to)?;
-            remove_if_copied(from, to)
+            move_by_copy(from, to, copy_tree)
         }
         renamed => renamed,
     }
 }
 
-/// Removes `from` if each of its entries has a copy in `to`. During the copy, another process may
-/// have removed a part of `to`, or added to `from`.
-fn remove_if_copied(from: &Path, to: &Path) -> io::Result<()> {
+/// Calls `copy`, and removes `from` if each of its entries has a copy in `to`. During the copy,
+/// another process may have removed a part of `to`, or added to `from`.
+fn move_by_copy(
+    from: &Path,
+    to: &Path,
+    copy: impl FnOnce(&Path, &Path) -> io::Result<()>,
+) -> io::Result<()> {
+    copy(from, to)?;
     walk(from, to, &mut |path, entry| {
-        if path
-            .symlink_metadata()
-            .is_ok_and(|copy| is_copy_of(entry, &copy))
-        {
+        if is_preserved(entry, path) {
             return Ok(());
         }
         let problem = format!("the copy `{}` is missing or incomplete", path.display());
@@ -141,12 +143,14 @@ fn remove_if_copied(from: &Path, to: &Path) -> io::Result<()> {
     fs::remove_dir_all(from)
 }
 
-fn is_copy_of(entry: &TreeEntry, copy: &Metadata) -> bool {
-    match entry {
-        TreeEntry::Open(_, original) if original.is_dir() => copy.is_dir(),
-        TreeEntry::Open(_, original) => copy.is_file() && copy.len() == original.len(),
-        TreeEntry::Link { .. } => copy.is_symlink(),
-        TreeEntry::Special { .. } => copy.file_type().is_fifo() || copy.file_type().is_socket(),
+/// Whether `copy_path` has all data of `entry`.
+fn is_preserved(entry: &TreeEntry, copy_path: &Path) -> bool {
+    match (entry, copy_path.symlink_metadata()) {
+        (TreeEntry::Special { kind, .. }, _) => matches!(kind, FileType::Fifo | FileType::Socket),
+        (_, Err(_)) => false,
+        (TreeEntry::Open(_, original), Ok(copy)) if original.is_dir() => copy.is_dir(),
+        (TreeEntry::Open(_, original), Ok(copy)) => copy.is_file() && copy.len() == original.len(),
+        (TreeEntry::Link { .. }, Ok(copy)) => copy.is_symlink(),
     }
 }
 
@@ -167,7 +171,11 @@ fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
         TreeEntry::Special {
             kind: kind @ (FileType::Fifo | FileType::Socket),
             mode,
-        } => create_fifo_or_socket(path, *kind, *mode),
+        } => {
+            // Not every system or mount can create one, and no data is lost without it.
+            let _ = create_fifo_or_socket(path, *kind, *mode);
+            Ok(())
+        }
         TreeEntry::Special { .. } => {
             let problem = format!("`{}` would be a device", path.display());
             Err(io::Error::other(problem))
@@ -240,15 +248,17 @@ mod tests {
         let [parent, from, to] = create_tree();
         for (number, change) in changes.into_iter().enumerate() {
             let to = to.with_extension(number.to_string());
-            copy_tree(&from, &to).unwrap();
-            change(&from, &to).unwrap();
+            let moved = move_by_copy(&from, &to, |from, to| {
+                copy_tree(from, to).unwrap();
+                change(from, to).unwrap();
+                Ok(())
+            });
 
-            remove_if_copied(&from, &to).unwrap_err();
+            moved.unwrap_err();
             assert!(from.join("link").is_file(), "change {number}");
         }
 
-        copy_tree(&from, &to).unwrap();
-        remove_if_copied(&from, &to).unwrap();
+        move_by_copy(&from, &to, copy_tree).unwrap();
         assert!(!from.exists());
         assert_eq!(fs::read_to_string(to.join("link")).unwrap(), "12");
         fs::remove_dir_all(parent).unwrap();
@@ -257,14 +267,35 @@ mod tests {
     #[test]
     #[cfg(linux_backend)]
     fn fifos_and_sockets_are_copied() {
+        use std::os::unix::fs::FileTypeExt;
+
         let [parent, from, to] = create_tree();
         create_fifo_or_socket(&from.join("fifo"), FileType::Fifo, Mode::RUSR).unwrap();
         create_fifo_or_socket(&from.join("socket"), FileType::Socket, Mode::RUSR).unwrap();
 
-        copy_tree(&from, &to).unwrap();
-        remove_if_copied(&from, &to).unwrap();
+        move_by_copy(&from, &to, copy_tree).unwrap();
         let file_type = |name| to.join(name).metadata().unwrap().file_type();
         assert!(file_type("fifo").is_fifo() && file_type("socket").is_socket());
         fs::remove_dir_all(parent).unwrap();
+    }
+
+    #[test]
+    fn a_socket_that_cannot_be_copied_fails_no_move() {
+        // The path of a socket must be short, so `TMPDIR` is not used.
+        let from = Path::new("/tmp").join(random_name("peer-tree"));
+        let to = from.with_extension("copy");
+        fs::create_dir(&from).unwrap();
+        std::os::unix::net::UnixListener::bind(from.join("socket")).unwrap();
+
+        // The socket has no copy, as on a mount that refuses `mknod`.
+        move_by_copy(&from, &to, |from, to| {
+            copy_tree(from, to)?;
+            // The portable back end has created none.
+            let _ = fs::remove_file(to.join("socket"));
+            Ok(())
+        })
+        .unwrap();
+        assert!(!from.exists());
+        fs::remove_dir(to).unwrap();
     }
 }
