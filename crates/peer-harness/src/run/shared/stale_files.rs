@@ -46,6 +46,8 @@ fn has_no_listener(socket: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::net::Shutdown;
+    use std::os::fd::OwnedFd;
     use std::os::unix::net::UnixListener;
 
     use peer_base::text::unique_name::random_name;
@@ -68,13 +70,23 @@ mod tests {
         };
 
         let failures = wire::encode(&Vec::<HookFailure>::new()).unwrap();
-        let ours = [create(b""), create(b"4711 1234 0\n"), create(&failures)];
+        let closed = directory.join(ended_run.file_name(PREFIX, "closed"));
+        let listener = OwnedFd::from(UnixListener::bind(&closed).unwrap());
+        // A close alone would leave the listener in a child that another test is spawning. Only
+        // Linux can shut a listener down.
+        let _ = UnixStream::from(listener).shutdown(Shutdown::Both);
+        let ours = [
+            create(b""),
+            create(b"4711 1234 0\n"),
+            create(&failures),
+            closed,
+        ];
         let socket = directory.join(ended_run.file_name(PREFIX, "socket"));
         let _listener = UnixListener::bind(&socket).unwrap();
         let bystanders = [socket, create(b"my notes\n")];
 
         remove(&directory);
-        assert_eq!(ours.map(|path| path.exists()), [false; 3]);
+        assert_eq!(ours.map(|path| path.exists()), [false; 4]);
         assert_eq!(bystanders.map(|path| path.exists()), [true; 2]);
         fs::remove_dir_all(directory).unwrap();
     }
