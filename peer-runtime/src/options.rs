@@ -526,9 +526,9 @@ impl StartOptions {
     /// directory is below the system's temporary directory, and `<priv_dir>/<name>` is a link to
     /// it. [`Peer::priv_dir`](crate::Peer::priv_dir) returns a path that the user can reach. If the
     /// scope's directory is kept, the peer's directory takes the place of the link; a file
-    /// `<name>.incomplete` says why if some files could not be moved. If the test is killed, the
-    /// peer's directory is removed. [`files`](Self::files) refuses to follow a link of the user to
-    /// what the user does not own.
+    /// `<name>.incomplete` says why if some files could not be moved. If the test is killed before
+    /// that move, the peer's directory is removed. [`files`](Self::files) refuses to follow a link
+    /// of the user to what the user does not own.
     ///
     /// Without [`own_dir`](Self::own_dir), the peer inherits the origin's working directory, which
     /// its user may be unable to read.

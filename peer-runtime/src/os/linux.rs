@@ -17,7 +17,7 @@ mod tcp_owner;
 
 pub use ancestor_stderr::{open_parent_stderr, open_stderr_of};
 pub use files::files_open_for_writing;
-pub(crate) use files::{OPEN_TO_ENTER, create_fifo_or_socket};
+pub(crate) use files::{OPEN_TO_ENTER, create_fifo_or_socket, is_on_local_file_system};
 #[cfg(hosts)]
 pub(crate) use libraries::loaded_libraries;
 pub use limits::{read_limits, read_open_ports};

@@ -4,15 +4,15 @@
 //! Shared servers are cleaned up after their runner has exited. A container that ends with the
 //! runner leaves no time for that, so a later run must remove their directories. The owning process
 //! shows that it still runs by a lock on the directory, because other containers can see the lock
-//! but not the pid. Another machine can see neither, so it leaves the directory.
+//! but not the pid. A machine that may not see the lock either waits for a week.
 
 use std::fs::{self, File};
 use std::path::Path;
 
 use rustix::fs::{FlockOperation, XattrFlags, flock, fremovexattr, fsetxattr};
 
-use super::liveness::{is_this_machine, machine_identity};
-use super::retention::{belongs_to_active_run, read_xattr};
+use super::liveness::machine_identity;
+use super::retention::{belongs_to_active_run, read_xattr, trusts_free_lock};
 use crate::os::{directory, secure_dir};
 
 /// The extended attribute that is the mark. Its value is the directory's name, so a directory that
@@ -32,7 +32,7 @@ impl DisposableMark {
         remove_abandoned(directory.parent()?);
 
         let lock = try_lock(directory)?;
-        let machine = machine_identity();
+        let machine = machine_identity(directory);
         fsetxattr(
             &lock,
             MACHINE_XATTR,
@@ -63,16 +63,10 @@ fn is_marked(path: &Path) -> bool {
     read_xattr(path, DISPOSABLE_XATTR).is_some_and(|name| path.file_name() == Some(name.as_ref()))
 }
 
-/// Whether the lock of the directory may be held where this process cannot see it. Earlier releases
-/// have recorded no machine.
-fn is_from_other_machine(path: &Path) -> bool {
-    read_xattr(path, MACHINE_XATTR).is_some_and(|machine| !is_this_machine(&machine))
-}
-
 /// Removes the marked directories in `parent` whose process and run have both ended.
 ///
 /// Proof of ownership: the directory belongs to this user, is no link, and has a mark with its own
-/// name from this machine. Its lock is free.
+/// name. Its lock is free, and [`trusts_free_lock`] holds.
 fn remove_abandoned(parent: &Path) {
     let Ok(entries) = fs::read_dir(parent) else {
         return;
@@ -83,7 +77,10 @@ fn remove_abandoned(parent: &Path) {
         if !is_marked(&path) || !secure_dir::is_own(&path) {
             continue;
         }
-        if is_from_other_machine(&path) || belongs_to_active_run(&path) {
+        // Earlier releases have recorded no machine.
+        let machine = read_xattr(&path, MACHINE_XATTR);
+        let is_lock_trusted = machine.is_none_or(|machine| trusts_free_lock(&path, &machine));
+        if !is_lock_trusted || belongs_to_active_run(&path) {
             continue;
         }
         // The owning process holds the lock for as long as it runs.
@@ -106,35 +103,53 @@ mod tests {
 
     #[test]
     fn a_directory_stays_while_it_is_locked_or_its_run_goes_on() {
-        let parent =
-            std::env::temp_dir().join(peer_base::text::unique_name::random_name("peer-disposable"));
-        secure_dir::create(&parent).unwrap();
-        let directories =
-            ["locked", "in_run", "abandoned", "on_other_machine"].map(|name| parent.join(name));
+        let parent = retention::create_dir_with_xattrs("peer-disposable");
+        let names = [
+            "locked",
+            "in_run",
+            "abandoned",
+            "on_other_machine",
+            "old_on_other_machine",
+            "on_stopped_machine",
+        ];
+        let directories = names.map(|name| parent.join(name));
         for path in &directories {
             secure_dir::create(path).unwrap();
         }
         retention::mark_owner(&directories[1], u32::MAX, std::process::id());
         let marks = directories
             .each_ref()
-            .map(|path| DisposableMark::create(path));
+            .map(|path| DisposableMark::create(path).unwrap());
 
         // A kill releases the lock, and leaves the mark.
-        for mark in marks[1..].iter().flatten() {
+        for mark in &marks[1..] {
             flock(&mark.0, FlockOperation::Unlock).unwrap();
         }
 
-        if let Some(mark) = &marks[3] {
-            fsetxattr(&mark.0, MACHINE_XATTR, b"other host/1", XattrFlags::empty()).unwrap();
+        let machines = ["far/1/other", "far/1/other", "far/1/local"];
+        for (mark, machine) in marks[3..].iter().zip(machines) {
+            fsetxattr(
+                &mark.0,
+                MACHINE_XATTR,
+                machine.as_bytes(),
+                XattrFlags::empty(),
+            )
+            .unwrap();
+        }
+        for mark in [&marks[0], &marks[4]] {
+            mark.0
+                .set_modified(std::time::SystemTime::UNIX_EPOCH)
+                .unwrap();
         }
         let unmarked = parent.join("abandoned-2");
         secure_dir::create(&unmarked).unwrap();
 
         remove_abandoned(&parent);
         assert!(unmarked.exists());
+        let is_local = crate::os::is_on_local_file_system(&parent);
         assert_eq!(
             directories.map(|path| path.exists()),
-            [true, true, marks[2].is_none(), true]
+            [true, true, false, true, false, !is_local]
         );
         fs::remove_dir_all(parent).unwrap();
     }

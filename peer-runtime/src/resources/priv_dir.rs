@@ -411,11 +411,14 @@ mod tests {
     fn a_kept_directory_is_released_when_its_scope_ends() {
         let directory = PrivDir::new(Some("suite::released"), std::process::id);
         let path = directory.create().unwrap();
-        let has_xattrs = retention::belongs_to_active_run(&path);
+        assert!(
+            retention::belongs_to_active_run(&path),
+            "this test needs a target directory with extended attributes"
+        );
         assert!(!retention::is_released(&path));
 
         directory.end(DirectoryFate::Keep).unwrap();
-        assert_eq!(retention::is_released(&path), has_xattrs);
+        assert!(retention::is_released(&path));
         fs::remove_dir(path).unwrap();
     }
 }

@@ -7,18 +7,21 @@
 //! stays.
 //!
 //! The processes of a run in another container or on another machine cannot be seen. So its
-//! directory is removed only if its scope has *released* it, which a killed run has not done.
+//! directory is removed only after a week, and only if its scope has *released* it, which a killed
+//! test has not done.
 
 use std::collections::HashMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
+use std::{fs, io};
 
 use peer_base::util::timeouts::MIN_BUNDLE_RETENTION;
 use peer_base::util::{setting, sort};
 use rustix::fs::{XattrFlags, lgetxattr, lremovexattr, lsetxattr};
 
-use super::liveness::{is_running, process_identity, process_table_name};
+use super::liveness::{
+    has_machine_stopped, is_running, is_this_machine, process_identity, process_table_name,
+};
 use crate::os::{directory, secure_dir};
 
 /// The number of most recent runs whose files are kept, including the current run.
@@ -50,8 +53,29 @@ pub fn expired_runs<T>(
         .filter(move |run| is_older(last_changed(run), MIN_BUNDLE_RETENTION))
 }
 
-pub(super) fn is_older(time: SystemTime, age: Duration) -> bool {
+/// Whether `time` is more than `age` in the past.
+pub fn is_older(time: SystemTime, age: Duration) -> bool {
     time.elapsed().is_ok_and(|elapsed| elapsed > age)
+}
+
+/// Whether neither `directory` nor one of its entries has changed for `age`.
+pub(super) fn is_unchanged_for(directory: &Path, age: Duration) -> bool {
+    let is_old = |metadata: io::Result<fs::Metadata>| {
+        let modified = metadata.and_then(|metadata| metadata.modified());
+        modified.is_ok_and(|time| is_older(time, age))
+    };
+    is_old(directory.metadata())
+        && fs::read_dir(directory).is_ok_and(|mut entries| {
+            entries.all(|entry| is_old(entry.and_then(|entry| entry.metadata())))
+        })
+}
+
+/// Whether a free lock on `directory` counts as the end of its owner, which has recorded `machine`.
+/// If the owner's lock may be invisible from here, it counts only after a week without a change.
+pub(super) fn trusts_free_lock(directory: &Path, machine: &str) -> bool {
+    is_this_machine(machine)
+        || has_machine_stopped(machine, directory)
+        || is_unchanged_for(directory, INVISIBLE_RUN_RETENTION)
 }
 
 pub(super) fn read_xattr(path: &Path, name: &str) -> Option<String> {
@@ -95,7 +119,7 @@ pub(super) fn is_released(directory: &Path) -> bool {
     read_xattr(directory, RELEASED_XATTR).is_some()
 }
 
-/// Whether the run that has marked `directory` is visible from here, and still goes on.
+/// Whether a process with the pid and the start time of the runner of `directory` runs here.
 pub(super) fn belongs_to_active_run(directory: &Path) -> bool {
     let Some(mark) = read_xattr(directory, RUN_XATTR) else {
         return false;
@@ -126,6 +150,8 @@ struct RetainedDir {
 
 impl RetainedDir {
     /// Returns `None` if the directory has no valid mark, was renamed, or belongs to another user.
+    /// So it does for an unreleased directory of an invisible run, which must not keep the other
+    /// directories of that run.
     fn read(path: PathBuf) -> Option<Self> {
         let mark = read_xattr(&path, RUN_XATTR)?;
         let fields: Vec<_> = mark.split('/').collect();
@@ -136,8 +162,10 @@ impl RetainedDir {
         let changed = path.metadata().ok()?.modified().ok()?;
         let is_in_use = if host == process_table_name() {
             is_running(runner) || is_running(process)
+        } else if is_released(&path) {
+            !is_older(changed, INVISIBLE_RUN_RETENTION)
         } else {
-            !is_released(&path) || !is_older(changed, INVISIBLE_RUN_RETENTION)
+            return None;
         };
 
         let is_renamed = path.file_name()? != dir_name;
@@ -198,12 +226,20 @@ fn removable_dirs(retained: Vec<RetainedDir>) -> Vec<PathBuf> {
         .collect()
 }
 
+/// Creates a directory for a test of extended attributes, which `/tmp` often lacks.
+#[cfg(test)]
+pub(super) fn create_dir_with_xattrs(prefix: &str) -> PathBuf {
+    let path = super::priv_dir_base().join(peer_base::text::unique_name::random_name(prefix));
+    secure_dir::create(&path).unwrap();
+    lsetxattr(&path, PRUNED_XATTR, b"", XattrFlags::empty())
+        .expect("this test needs a target directory with extended attributes");
+    path
+}
+
 #[cfg(test)]
 mod tests {
     use std::fs::File;
     use std::os::unix::fs::symlink;
-
-    use peer_base::text::unique_name::random_name;
 
     use super::*;
 
@@ -233,7 +269,7 @@ mod tests {
 
     #[test]
     fn only_marked_directories_that_no_run_uses_are_pruned() {
-        let parent = std::env::temp_dir().join(random_name("peer-retention"));
+        let parent = create_dir_with_xattrs("peer-retention");
         let create_old = |name: &str| {
             let path = parent.join(name);
             fs::create_dir_all(&path).unwrap();
@@ -244,12 +280,12 @@ mod tests {
         let mark = |path: &Path, table: &str, runner: &str| {
             let name = path.file_name().unwrap().display();
             let mark = format!("{table}/{runner}/{runner}/{name}");
-            lsetxattr(path, RUN_XATTR, mark.as_bytes(), XattrFlags::empty()).is_ok()
+            lsetxattr(path, RUN_XATTR, mark.as_bytes(), XattrFlags::empty()).unwrap();
         };
         let here = process_table_name();
 
         let ended = create_old("it-test-1-1");
-        let has_xattrs = mark(&ended, &here, "1-0");
+        mark(&ended, &here, "1-0");
         let released_elsewhere = create_old("it-test-2-1");
         mark(&released_elsewhere, "elsewhere", "2-0");
         mark_released(&released_elsewhere);
@@ -263,7 +299,7 @@ mod tests {
         let running = create_old("it-test-4-1");
         mark(&running, &here, &process_identity(std::process::id()));
         let running_elsewhere = create_old("it-test-5-1");
-        mark(&running_elsewhere, "elsewhere", "5-0");
+        mark(&running_elsewhere, "elsewhere", "2-0");
         let saved = create_old("saved/it-test-6-1");
         mark(&saved, &here, "6-0");
         let link = parent.join("it-test-6-1");
@@ -271,7 +307,7 @@ mod tests {
 
         prune(&parent);
         for path in [ended, released_elsewhere] {
-            assert_eq!(path.exists(), !has_xattrs, "{path:?}");
+            assert!(!path.exists(), "{path:?}");
         }
         for path in [unmarked, running, running_elsewhere, link] {
             assert!(path.exists(), "{path:?}");

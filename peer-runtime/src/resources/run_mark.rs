@@ -1,23 +1,26 @@
 //! Marks a directory that all processes of a run share, so that a later run can prove that `peer`
 //! has made it, and that it is no longer used.
 //!
-//! The mark is a file in the directory, with the text `<process table>/<runner>/<directory name>`.
-//! So a directory that the user has renamed or copied has no valid mark. Each process that uses the
-//! directory holds a shared lock on the file until it exits. Other containers see that lock, and so
-//! do other machines if a network file system passes locks on.
+//! The mark is a file in the directory, with the text `<process table>/<runner>/<directory
+//! name>/<machine>`. So a directory that the user has renamed or copied has no valid mark. Each
+//! process that uses the directory holds a shared lock on the file until it exits. Other containers
+//! see that lock, and so do other machines if a network file system passes locks on.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
 use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
 
-use super::liveness::{is_running, process_identity, process_table_name};
-use super::retention::{INVISIBLE_RUN_RETENTION, is_older};
+use super::liveness::{
+    has_machine_stopped, is_running, machine_identity, process_identity, process_table_name,
+};
+use super::retention::{INVISIBLE_RUN_RETENTION, is_unchanged_for};
 use crate::os::secure_dir;
 use crate::util::locked_file::LockedFile;
 
@@ -32,11 +35,14 @@ static HELD_MARKS: Mutex<BTreeMap<PathBuf, LockedFile>> = Mutex::new(BTreeMap::n
 pub fn hold(directory: &Path, runner_pid: u32) {
     let mut held = HELD_MARKS.lock();
     // Another process of the run may have removed an empty directory, and created it again.
-    if held.contains_key(directory) && directory.join(FILE_NAME).exists() {
+    if held
+        .get(directory)
+        .is_some_and(|lock| is_mark_of(directory, &lock.file))
+    {
         return;
     }
 
-    // After an error, the directory has no valid mark, and is never removed.
+    // After an error, the directory has no valid mark until a later call succeeds.
     if let Ok(file) = create_and_lock(directory, runner_pid) {
         held.insert(directory.to_owned(), LockedFile { file });
     }
@@ -47,17 +53,26 @@ pub fn release(directory: &Path) {
     HELD_MARKS.lock().remove(directory);
 }
 
+fn is_mark_of(directory: &Path, file: &File) -> bool {
+    match (file.metadata(), directory.join(FILE_NAME).metadata()) {
+        (Ok(opened), Ok(mark)) => (opened.dev(), opened.ino()) == (mark.dev(), mark.ino()),
+        _ => false,
+    }
+}
+
 fn create_and_lock(directory: &Path, runner_pid: u32) -> io::Result<File> {
     let mut options = File::options();
     options.read(true).write(true).create(true).truncate(false);
     let file = options.open(directory.join(FILE_NAME))?;
-    rustix::io::retry_on_intr(|| flock(&file, FlockOperation::LockShared))?;
+    // On a file system without locks, only the runner or the age keeps the directory.
+    let _ = rustix::io::retry_on_intr(|| flock(&file, FlockOperation::LockShared));
 
     // If several processes find the file empty, they write the same bytes at the same position.
     if file.metadata()?.len() == 0 {
         let runner = process_identity(runner_pid);
         let name = directory.file_name().unwrap_or_default().display();
-        let text = format!("{}/{runner}/{name}", process_table_name());
+        let machine = machine_identity(directory);
+        let text = format!("{}/{runner}/{name}/{machine}", process_table_name());
         file.write_all_at(text.as_bytes(), 0)?;
     }
     Ok(file)
@@ -69,6 +84,8 @@ pub struct MarkedRun {
     directory: PathBuf,
     /// The identity of the runner. `None` if its processes cannot be seen from here.
     visible_runner: Option<String>,
+    /// The [`machine_identity`] of the run.
+    machine: String,
 }
 
 impl MarkedRun {
@@ -80,13 +97,14 @@ impl MarkedRun {
         }
 
         let text = fs::read_to_string(mark).ok()?;
-        let fields: Vec<_> = text.split('/').collect();
-        let [process_table, runner, name] = fields[..] else {
+        let fields: Vec<_> = text.splitn(4, '/').collect();
+        let [process_table, runner, name, machine] = fields[..] else {
             return None;
         };
         (directory.file_name()? == name).then(|| Self {
             directory: directory.to_owned(),
             visible_runner: (process_table == process_table_name()).then(|| runner.to_owned()),
+            machine: machine.to_owned(),
         })
     }
 
@@ -94,7 +112,8 @@ impl MarkedRun {
     pub fn is_abandoned(&self) -> bool {
         let is_needed = match &self.visible_runner {
             Some(runner) => is_running(runner),
-            None => !self.is_unchanged_for(INVISIBLE_RUN_RETENTION),
+            None if has_machine_stopped(&self.machine, &self.directory) => false,
+            None => !is_unchanged_for(&self.directory, INVISIBLE_RUN_RETENTION),
         };
         !is_needed && self.is_unlocked()
     }
@@ -108,19 +127,9 @@ impl MarkedRun {
         let Ok(file) = opened else {
             return false;
         };
-        flock(&file, FlockOperation::NonBlockingLockExclusive)
-            .map(|()| LockedFile { file })
-            .is_ok()
-    }
-
-    /// Whether no entry of the directory has changed for `age`.
-    fn is_unchanged_for(&self, age: Duration) -> bool {
-        let modified = |entry: io::Result<fs::DirEntry>| -> io::Result<SystemTime> {
-            entry?.metadata()?.modified()
-        };
-        fs::read_dir(&self.directory).is_ok_and(|mut entries| {
-            entries.all(|entry| modified(entry).is_ok_and(|time| is_older(time, age)))
-        })
+        let probe = flock(&file, FlockOperation::NonBlockingLockExclusive);
+        // Any other error comes from a file system without locks.
+        !matches!(probe.map(|()| LockedFile { file }), Err(Errno::WOULDBLOCK))
     }
 }
 
@@ -130,25 +139,39 @@ impl MarkedRun {
 /// the runner has ended, if it can be seen.
 pub fn remove_abandoned(parent: &Path, retention: Duration) {
     for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
-        // This is only a shortcut, which saves reading the marks of all recent runs.
-        let modified = entry.metadata().and_then(|metadata| metadata.modified());
-        if !modified.is_ok_and(|time| is_older(time, retention)) {
-            continue;
-        }
-
-        if let Some(run) = MarkedRun::read(&entry.path())
-            && run.is_unchanged_for(retention)
-            && run.is_abandoned()
+        let directory = entry.path();
+        if is_unchanged_for(&directory, retention)
+            && MarkedRun::read(&directory).is_some_and(|run| run.is_abandoned())
         {
             // Another run may be removing the same directory.
-            let _ = fs::remove_dir_all(&run.directory);
+            let _ = remove_with_proof_last(&directory, FILE_NAME);
         }
     }
+}
+
+/// Removes `directory`. Its file `proof` goes last, so that a later run can finish a removal that
+/// has failed or was interrupted.
+pub fn remove_with_proof_last(directory: &Path, proof: &str) -> io::Result<()> {
+    remove_entries_except(directory, proof)?;
+    fs::remove_dir_all(directory)
+}
+
+fn remove_entries_except(directory: &Path, kept_name: &str) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            crate::os::directory::remove(&entry.path())?;
+        } else if entry.file_name() != kept_name {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::symlink;
+    use std::time::SystemTime;
 
     use peer_base::text::unique_name::random_name;
 
@@ -179,32 +202,74 @@ mod tests {
         let year = 365 * 24 * HOUR;
 
         let abandoned = [
-            create("run-1", Some(format!("{here}/1-0/run-1")), 2 * HOUR),
-            create("run-2", Some("elsewhere/1-0/run-2".into()), year),
+            create(
+                "run-1",
+                Some(format!("{here}/1-0/run-1/far/1/other")),
+                2 * HOUR,
+            ),
+            create(
+                "run-2",
+                Some("elsewhere/1-0/run-2/far/1/other".into()),
+                year,
+            ),
         ];
         let locked = [
-            create("run-3", Some(format!("{here}/1-0/run-3")), year),
-            create("run-4", Some("elsewhere/1-0/run-4".into()), year),
+            create("run-3", Some(format!("{here}/1-0/run-3/far/1/other")), year),
+            create(
+                "run-4",
+                Some("elsewhere/1-0/run-4/far/1/other".into()),
+                year,
+            ),
         ];
         for directory in &locked {
             hold(directory, u32::MAX);
         }
         let link = parent.join("run-5");
         symlink(
-            create("saved/run-5", Some(format!("{here}/1-0/run-5")), year),
+            create(
+                "saved/run-5",
+                Some(format!("{here}/1-0/run-5/far/1/other")),
+                year,
+            ),
             &link,
         )
         .unwrap();
         let bystanders = [
             create("run-6", None, year),
             create("run-7", Some(String::new()), year),
-            create("copy-of-run-1", Some(format!("{here}/1-0/run-1")), year),
-            create("run-8", Some(format!("{here}/{this_process}/run-8")), year),
-            create("run-9", Some("elsewhere/1-0/run-9".into()), 2 * HOUR),
-            create("run-10", Some(format!("{here}/1-0/run-10")), Duration::ZERO),
+            create(
+                "copy-of-run-1",
+                Some(format!("{here}/1-0/run-1/far/1/other")),
+                year,
+            ),
+            create(
+                "run-8",
+                Some(format!("{here}/{this_process}/run-8/far/1/other")),
+                year,
+            ),
+            create(
+                "run-9",
+                Some("elsewhere/1-0/run-9/far/1/other".into()),
+                2 * HOUR,
+            ),
+            create(
+                "run-10",
+                Some(format!("{here}/1-0/run-10/far/1/other")),
+                Duration::ZERO,
+            ),
         ];
 
+        let stopped = create(
+            "run-11",
+            Some("elsewhere/1-0/run-11/far/1/local".into()),
+            2 * HOUR,
+        );
+
         remove_abandoned(&parent, HOUR);
+        assert_eq!(
+            stopped.exists(),
+            !crate::os::is_on_local_file_system(&parent)
+        );
         assert!(MarkedRun::read(&link).is_none());
         for path in abandoned {
             assert!(!path.exists(), "{path:?}");
@@ -213,5 +278,39 @@ mod tests {
             assert!(path.exists(), "{path:?}");
         }
         fs::remove_dir_all(parent).unwrap();
+    }
+
+    fn create_held() -> PathBuf {
+        let directory = std::env::temp_dir().join(random_name("peer-run-mark"));
+        fs::create_dir(&directory).unwrap();
+        hold(&directory, u32::MAX);
+        directory
+    }
+
+    #[test]
+    fn a_mark_that_another_process_has_replaced_is_locked_again() {
+        let directory = create_held();
+        let mark = directory.join(FILE_NAME);
+        let text = fs::read(&mark).unwrap();
+        fs::remove_file(&mark).unwrap();
+        fs::write(&mark, text).unwrap();
+        let run = MarkedRun::read(&directory).unwrap();
+        assert!(run.is_abandoned());
+
+        hold(&directory, u32::MAX);
+        assert!(!run.is_abandoned());
+        fs::remove_dir_all(directory).unwrap();
+    }
+
+    #[test]
+    fn the_mark_outlasts_all_other_entries() {
+        let directory = create_held();
+        fs::create_dir_all(directory.join("bundle/files")).unwrap();
+        fs::write(directory.join("index.html"), "").unwrap();
+
+        remove_entries_except(&directory, FILE_NAME).unwrap();
+        assert_eq!(fs::read_dir(&directory).unwrap().count(), 1);
+        assert!(MarkedRun::read(&directory).is_some());
+        fs::remove_dir_all(directory).unwrap();
     }
 }

@@ -100,8 +100,7 @@ impl WorkloadNode {
 }
 
 impl HiddenDirectory {
-    /// Gives the directory its name back. After an error, it stays in the test's directory under
-    /// its other name.
+    /// Gives the directory its name back. After an error, it keeps its other name.
     pub(super) fn restore(&mut self) -> io::Result<()> {
         let Some(hidden_path) = self.hidden_path.take() else {
             return Ok(());
@@ -126,7 +125,10 @@ impl HiddenDirectory {
             error.to_string()
         };
 
-        let message = format!("{cause}; the files of the workload are in {hidden_path:?}");
+        let mut message = format!("{cause}; the files of the workload are in {hidden_path:?}");
+        if hidden_path.parent().is_some_and(is_scope_temp_dir) {
+            message += ", which moves into the test's directory when the test fails";
+        }
         io::Error::new(error.kind(), message)
     }
 }

@@ -201,6 +201,8 @@ struct EarlierRun {
     path: PathBuf,
     started: SystemTime,
     is_abandoned: bool,
+    /// The name of the file that shows that `peer` has made the directory.
+    proof: &'static str,
 }
 
 impl EarlierRun {
@@ -209,11 +211,11 @@ impl EarlierRun {
         let name = path.file_name()?.to_str()?;
         let started = parse_start_time(name)?;
 
-        let is_abandoned = if path.join(run_mark::FILE_NAME).exists() {
-            MarkedRun::read(&path)?.is_abandoned()
+        let (is_abandoned, proof) = if let Some(run) = MarkedRun::read(&path) {
+            (run.is_abandoned(), run_mark::FILE_NAME)
         } else if secure_dir::is_own(&path) && has_index_of_run(&path, started) {
-            // Earlier releases have written no mark.
-            has_runner_ended(name)
+            // Earlier releases have written no mark, and a full disk leaves an empty one.
+            (has_runner_ended(name), page::FILE_NAME)
         } else {
             return None;
         };
@@ -221,6 +223,7 @@ impl EarlierRun {
             path,
             started,
             is_abandoned,
+            proof,
         })
     }
 
@@ -260,8 +263,8 @@ pub(super) fn has_runner_ended(name: &str) -> bool {
 ///
 /// Proof of ownership: the directory belongs to this user, is no link, and has the name of a run
 /// and a mark with that name. No process holds the lock of the mark, and the runner has ended, if
-/// it can be seen. Without a mark, the index must name the run, and the runner must be seen to have
-/// ended.
+/// it can be seen. Without a valid mark, the index must name the run, and the runner must be seen to
+/// have ended.
 fn remove_old_runs(parent: &Path) -> io::Result<()> {
     let mut runs = Vec::new();
     for entry in fs::read_dir(parent)? {
@@ -273,7 +276,7 @@ fn remove_old_runs(parent: &Path) -> io::Result<()> {
     for run in retention::expired_runs(&runs, EarlierRun::last_changed) {
         if run.is_abandoned {
             // Ignore errors: another run may be removing the same directory.
-            let _ = fs::remove_dir_all(&run.path);
+            let _ = run_mark::remove_with_proof_last(&run.path, run.proof);
         }
     }
     Ok(())
@@ -349,7 +352,13 @@ mod tests {
         let expired = [
             create_marked(1, u32::MAX),
             create_with_index(2, &no_process, 2),
+            create_with_index(10, &no_process, 10),
         ];
+        fs::write(expired[2].join(run_mark::FILE_NAME), "").unwrap();
+        // The pid may be that of a running process on another machine.
+        let recently_changed = create_with_index(11, &no_process, 11);
+        let index = fs::File::open(recently_changed.join(page::FILE_NAME)).unwrap();
+        index.set_modified(SystemTime::now()).unwrap();
         let newest: Vec<_> = (20..29).map(|day| create_marked(day, u32::MAX)).collect();
         let locked = create_marked(3, u32::MAX);
         run_mark::hold(&locked, u32::MAX);
@@ -358,6 +367,7 @@ mod tests {
         fs::rename(&link, &saved).unwrap();
         std::os::unix::fs::symlink(saved, &link).unwrap();
         let bystanders = [
+            recently_changed,
             locked,
             link,
             create(5, &no_process),

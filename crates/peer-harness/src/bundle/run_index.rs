@@ -15,13 +15,13 @@ use std::time::{Duration, SystemTime};
 use peer_base::util::timeouts::MIN_BUNDLE_RETENTION;
 use peer_report::page::{self, escape_html};
 use peer_runtime::os::secure_dir;
-use peer_runtime::resources::{self, run_mark};
+use peer_runtime::resources::{self, retention, run_mark};
 use peer_runtime::util::locked_file::LockedFile;
 use rustix::fs::{FlockOperation, flock};
 
 use super::run_directory;
 
-/// The name of the journal, in a directory that has the name of its run.
+/// The name of the journal, in a directory that is named after its run.
 const JOURNAL_FILE: &str = "rows.html";
 /// The beginning of each row.
 const ROW_START: &str = "<tr data-verdict=";
@@ -91,7 +91,8 @@ fn lock_journal() -> io::Result<LockedFile> {
         .join(format!("peer-runs-{}", rustix::process::geteuid().as_raw()));
     secure_dir::create_or_open(&folder)?;
 
-    let directory = folder.join(&*run_directory::NAME);
+    // An earlier release in the same run uses the name without the extension for a file.
+    let directory = folder.join(format!("{}.journal", *run_directory::NAME));
     if !directory.exists() {
         remove_old_journals(&folder)?;
         secure_dir::create_or_open(&directory)?;
@@ -111,12 +112,13 @@ fn lock_journal() -> io::Result<LockedFile> {
 ///
 /// Proof of ownership: that of [`run_mark::remove_abandoned`]. A journal of an earlier release is a
 /// file without a mark. It must begin with a row, and have the name of a run that is seen to have
-/// ended.
+/// ended. It must also be old, because the pid in its name may be that of another machine.
 fn remove_old_journals(folder: &Path) -> io::Result<()> {
     run_mark::remove_abandoned(folder, MIN_BUNDLE_RETENTION);
 
     for entry in fs::read_dir(folder)?.flatten() {
-        if entry.file_type().is_ok_and(|kind| kind.is_file())
+        let modified = entry.metadata().and_then(|metadata| metadata.modified());
+        if modified.is_ok_and(|time| retention::is_older(time, MIN_BUNDLE_RETENTION))
             && entry
                 .file_name()
                 .to_str()
@@ -204,7 +206,10 @@ mod tests {
             create_marked(1, u32::MAX),
             create_file(&name(2, u32::MAX), ROW_START),
         ];
+        let recent = folder.join(name(6, u32::MAX));
+        fs::write(&recent, ROW_START).unwrap();
         let bystanders = [
+            recent,
             create_marked(3, std::process::id()),
             create_file(&name(4, std::process::id()), ROW_START),
             create_file(&name(5, u32::MAX), "mine"),
@@ -213,7 +218,7 @@ mod tests {
 
         remove_old_journals(&folder).unwrap();
         assert_eq!(ended.map(|path| path.exists()), [false; 2]);
-        assert_eq!(bystanders.map(|path| path.exists()), [true; 4]);
+        assert_eq!(bystanders.map(|path| path.exists()), [true; 5]);
         fs::remove_dir_all(folder).unwrap();
     }
 }

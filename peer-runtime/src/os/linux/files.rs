@@ -1,5 +1,5 @@
-//! Lists the descriptors of other processes, creates special files, and defines the flags for
-//! opening a working directory.
+//! Lists the descriptors of other processes, creates special files, recognizes local file systems,
+//! and defines the flags for opening a working directory.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -12,6 +12,23 @@ use crate::os::procfs::ProcDir;
 
 /// The flags for opening a directory only to change into it. They require no read permission.
 pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::PATH;
+
+/// The types of ext4, XFS, Btrfs, ZFS, F2FS, tmpfs and overlayfs, as `statfs` reports them.
+const LOCAL_FILE_SYSTEMS: [u32; 7] = [
+    0xef53,
+    0x5846_5342,
+    0x9123_683e,
+    0x2fc1_2fc1,
+    0xf2f5_2010,
+    0x0102_1994,
+    0x794c_7630,
+];
+
+/// Whether `path` is known to be on a file system that only one kernel can mount at a time.
+pub(crate) fn is_on_local_file_system(path: &Path) -> bool {
+    rustix::fs::statfs(path)
+        .is_ok_and(|file_system| LOCAL_FILE_SYSTEMS.contains(&(file_system.f_type as u32)))
+}
 
 /// Creates a fifo, or a socket without a listener.
 pub(crate) fn create_fifo_or_socket(path: &Path, kind: FileType, mode: Mode) -> io::Result<()> {

@@ -32,6 +32,10 @@ pub(crate) fn boot_id() -> Option<String> {
     None
 }
 
+pub(crate) fn is_on_local_file_system(_: &std::path::Path) -> bool {
+    false
+}
+
 pub(crate) fn available_memory() -> Option<u64> {
     None
 }
