@@ -90,6 +90,29 @@ async fn a_server_that_runs_a_job_with_the_environment_of_a_peer_survives() -> p
     Ok(())
 }
 
+/// Starts a daemon that has a session of its own, no parent and no pipe of the peer. It clears its
+/// environment, as a server does that sets its title. Only its worker keeps the peer's tag.
+#[remote]
+fn start_daemon() -> String {
+    let daemon = r#"sleep 1000 >&- & exec env -i sh -c "echo $$ $!; exec sleep 1000 >&-""#;
+    let output = Command::new("sh")
+        .args(["-c", r#"setsid sh -c "$0" 2>/dev/null &"#, daemon])
+        .output();
+    String::from_utf8(output.unwrap().stdout).unwrap()
+}
+
+#[peer_test]
+async fn a_daemon_without_an_environment_is_not_taken_for_a_foreign_server() -> peer::Result {
+    let peer = ct_peer!().await?;
+    let pids = peer.call(start_daemon, ()).await?;
+    let (daemon, worker) = pids.trim().split_once(' ').unwrap();
+
+    peer.kill().await?;
+    ended(worker.parse()?).await;
+    ended(daemon.parse()?).await;
+    Ok(())
+}
+
 #[remote]
 fn temp_dir() -> PathBuf {
     std::env::temp_dir()

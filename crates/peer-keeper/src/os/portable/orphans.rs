@@ -4,8 +4,8 @@
 //! Proof of ownership: one of these facts shows that a process descends from a peer.
 //!
 //! - It is in the peer's session.
-//! - It has the peer's random tag in the variable `PEER_TAGS`, and so have the older processes of
-//!   its session.
+//! - It has the peer's random tag in the variable `PEER_TAGS`, and is not in the session of another
+//!   program.
 //! - Its parent, or the leader of its session, descends from the peer.
 //! - It leads a session, and its standard error is the pipe that was created for the peer.
 //!
@@ -328,7 +328,10 @@ fn read_environment(pid: u32) -> Vec<Vec<u8>> {
 }
 
 fn read_tags(pid: u32) -> Vec<ProcessTag> {
-    let environment = read_environment(pid);
+    tags_in(&read_environment(pid))
+}
+
+fn tags_in(environment: &[Vec<u8>]) -> Vec<ProcessTag> {
     let value = environment.iter().find_map(|variable| {
         variable
             .strip_prefix(TAGS_VARIABLE.as_bytes())?
@@ -341,9 +344,9 @@ fn read_tags(pid: u32) -> Vec<ProcessTag> {
         .collect()
 }
 
-/// Whether the session of a process with this tag has an older process without the tag. A foreign
-/// server may run a job with the environment of a peer, as a compiler cache does. The job is then
-/// in the server's process group, which must not be killed.
+/// Whether a process with this tag is in the session of another program. A foreign server may run a
+/// job with the environment of a peer, as a compiler cache does. The job is then in the server's
+/// process group, which must not be killed.
 fn is_in_foreign_session(process: &ProcessTableEntry, tag: ProcessTag) -> bool {
     let is_older_member = |other: &ProcessTableEntry| {
         other.session == process.session
@@ -352,8 +355,21 @@ fn is_in_foreign_session(process: &ProcessTableEntry, tag: ProcessTag) -> bool {
     processes::all_pids()
         .filter_map(ProcessTableEntry::read)
         .filter(is_older_member)
-        // An exiting process has no environment any more.
-        .any(|older| !read_tags(older.pid).contains(&tag) && !processes::is_exiting(older.pid))
+        .any(|older| is_stranger(&older, tag))
+}
+
+/// Whether a process is older than this one, which precedes all its peers, or has an intact
+/// environment without the tag. A missing tag alone proves nothing, because a descendant's
+/// environment may be hidden or overwritten.
+fn is_stranger(process: &ProcessTableEntry, tag: ProcessTag) -> bool {
+    let this_process = ProcessTableEntry::read(std::process::id());
+    if this_process.is_some_and(|own| process.start_time < own.start_time) {
+        return true;
+    }
+
+    let environment = read_environment(process.pid);
+    let is_intact = environment.iter().any(|entry| entry.starts_with(b"PATH="));
+    is_intact && !tags_in(&environment).contains(&tag)
 }
 
 /// Returns `None`, which tells the caller to find the children by scanning all processes.
