@@ -24,7 +24,7 @@ pub(crate) fn build_dir(cache: &Path, id: u128) -> PathBuf {
 }
 
 /// Dates a directory and its entries back by decades.
-fn make_old(directory: &Path) -> io::Result<()> {
+pub(crate) fn make_old(directory: &Path) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         File::open(entry?.path())?.set_modified(SystemTime::UNIX_EPOCH)?;
     }

@@ -6,7 +6,7 @@ use peer::prelude::*;
 use support::installed::installed;
 use support::*;
 
-use crate::bystanders::{OldDirectories, build_dir, turn_into_old_build};
+use crate::bystanders::{OldDirectories, build_dir, make_old, turn_into_old_build};
 use crate::kills::{self, Origin};
 use crate::machine::wrap;
 use crate::survivors::{drive, select};
@@ -295,6 +295,11 @@ mod in_docker {
         running.kill();
         old.assert_only_abandoned_is_gone();
         assert!(in_use.join("node").exists());
+
+        // An earlier release judges a copy by the age of its folder, so a reuse must renew that.
+        make_old(&copy)?;
+        run(&mut origin("failures::driven")).passed();
+        assert!(copy.metadata()?.modified()? > std::time::UNIX_EPOCH);
         Ok(())
     }
 

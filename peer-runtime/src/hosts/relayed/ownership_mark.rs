@@ -62,7 +62,7 @@ pub(super) fn remove_unused(parent: &Path, prefix: &str, min_age: Duration) {
             && secure_dir::is_own(&directory)
             && let Some(_lock) = lock_if_unused(&mark_path(&directory), min_age)
         {
-            // After a failure, a later process tries again.
+            // A failure only wastes disk space.
             let _ = resources::remove(&directory);
         }
     }

@@ -8,12 +8,12 @@
 //! The copy keeps its debug sections, because a node symbolizes the backtraces of its own panics.
 
 use std::ffi::{OsStr, OsString};
-use std::fs::{self, Permissions};
+use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use object::Endianness;
 use object::elf::{FileHeader64, PT_INTERP, ProgramHeader64};
@@ -58,6 +58,8 @@ pub(super) fn create_or_reuse() -> io::Result<PathBuf> {
 
     let mark = OwnershipMark::acquire(&folder)?;
     *COPY_IN_USE.lock() = Some(mark);
+    // Earlier releases ignore the mark, and remove each folder that is an hour old.
+    File::open(&folder)?.set_modified(SystemTime::now())?;
     Ok(folder)
 }
 
