@@ -16,6 +16,7 @@ mod facts;
 mod gdb;
 mod leftovers;
 mod memory;
+mod mounts;
 mod nextest;
 mod pages;
 mod pid_namespaces;

@@ -349,7 +349,6 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
-    use crate::os::directory::make_writable;
 
     #[test]
     fn directories_of_others_are_not_used() {
@@ -379,12 +378,8 @@ mod tests {
             fs::set_permissions(folder, Permissions::from_mode(0o500)).unwrap();
         }
 
-        make_writable(&directory.create().unwrap()).unwrap();
-        assert_eq!(
-            fs::metadata(closed.join("inner")).unwrap().mode() & 0o777,
-            secure_dir::MODE
-        );
         assert_eq!(directory.end(DirectoryFate::Remove).unwrap(), None);
+        assert!(!closed.exists());
     }
 
     #[test]

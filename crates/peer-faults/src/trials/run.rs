@@ -9,6 +9,7 @@ use peer_harness::event::RunNote;
 use peer_harness::outcome::AttemptOutcome;
 use peer_harness::run::nemesis::{AttemptContext, TrialParams};
 use peer_report::verdict::TestVerdict;
+use peer_runtime::resources;
 use peer_runtime::scope::Scope;
 use peer_runtime::scope::progress::ProgressPrinter;
 use peer_runtime::verdicts::pending_warning::PendingWarning;
@@ -171,7 +172,7 @@ pub(super) fn discard_outcome(outcome: AttemptOutcome, context: &AttemptContext<
         return;
     }
 
-    if let Err(error) = std::fs::remove_dir_all(directory) {
+    if let Err(error) = resources::remove(directory) {
         context.send_note(RunNote::Problem(format!(
             "cannot remove `{}`: {error}",
             directory.display()

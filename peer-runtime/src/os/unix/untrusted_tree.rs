@@ -140,7 +140,7 @@ fn move_by_copy(
         let problem = format!("the copy `{}` is missing or incomplete", path.display());
         Err(io::Error::other(problem))
     })?;
-    fs::remove_dir_all(from)
+    crate::os::directory::remove(from)
 }
 
 /// Whether `copy_path` has all data of `entry`.
