@@ -350,7 +350,7 @@ fn take_lock() {
 
 #[inline(never)]
 fn wait_behind_object() {
-    writeln!(io::stdout(), "waiting").unwrap();
+    io::stdout().write_all(b"waiting\n").unwrap();
     drop(LOCK.lock());
 }
 
