@@ -274,7 +274,8 @@ impl Database {
         if let Some(before) = self.server_before_schema.get() {
             before.note_changes(&self.server).await;
         }
-        if let Some(note) = policies::note_if_bypassed(&self.logins().of_test()).await {
+        let login = self.logins().of_test();
+        if let Some(note) = policies::note_if_bypassed_on(&self.server, &login).await {
             self.server.note(note).await;
         }
     }

@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
+use super::admin::ServerAdmin;
 use super::psql::{self, PsqlLogin};
+use crate::servers::blocking::run_on_thread;
 
 /// Selects whether the role bypasses all policies, and then the first tables whose policies it
 /// bypasses. The tables of extensions are not the user's.
@@ -14,7 +16,7 @@ const BYPASSED_TABLES_QUERY: &str = "
         AND NOT row_security_active(oid)
         AND NOT EXISTS (SELECT FROM pg_catalog.pg_depend
             WHERE classid = pg_class.tableoid AND objid = pg_class.oid AND deptype = 'e')
-    ORDER BY relname";
+    ORDER BY relname;";
 
 const MAX_NAMED_TABLES: usize = 3;
 
@@ -30,6 +32,17 @@ pub(super) async fn note_if_bypassed(database: &PsqlLogin) -> Option<String> {
         QUERY_TIMEOUT,
     )
     .await;
+    note(&database.url.user, &rows.ok()?)
+}
+
+/// Like [`note_if_bypassed`], through a session that the run already has on a shared server.
+pub(super) async fn note_if_bypassed_on(
+    server: &ServerAdmin,
+    database: &PsqlLogin,
+) -> Option<String> {
+    let script = server.psql.script_as(database, BYPASSED_TABLES_QUERY);
+    let server = server.clone();
+    let rows = run_on_thread(move || server.blocking_sql(&script, QUERY_TIMEOUT)).await;
     note(&database.url.user, &rows.ok()?)
 }
 

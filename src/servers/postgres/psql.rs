@@ -89,6 +89,16 @@ impl PsqlLogin {
         psql
     }
 
+    /// Returns a script with which a session of this login runs `statements` as `other`, and then
+    /// returns. The two connections are faster than a new `psql`.
+    pub(super) fn script_as(&self, other: &Self, statements: &str) -> String {
+        let connect = |login: &Self| {
+            let url = login.url.for_libpq().to_string();
+            format!("\\connect {}", quote_argument(&url))
+        };
+        format!("{}\n{statements}\n{}", connect(other), connect(self))
+    }
+
     /// Runs statements in a new process.
     pub(super) async fn sql(&self, text: &str) -> Result<String> {
         run_script(self.command(), text.into(), SCRIPT_TIMEOUT).await

@@ -1,7 +1,7 @@
 //! Recognizes the tables in which migration tools record their versions. `migrations` fills none
 //! of them, so such a table is a reason to recommend `migrate_with`.
 
-use super::psql::{PsqlLogin, quote_argument};
+use super::psql::PsqlLogin;
 
 const VERSION_TABLES: &[&str] = &[
     "__diesel_schema_migrations",
@@ -35,16 +35,7 @@ pub(super) fn query() -> String {
 
 /// Like [`query`], for a session of `server` that asks about `copy`, a copy of `template`.
 pub(super) fn query_in_copy(server: &PsqlLogin, copy: &str, template: &str) -> String {
-    let connect = |psql: &PsqlLogin| {
-        let url = psql.url.for_libpq().to_string();
-        format!("\\connect {}", quote_argument(&url))
-    };
-    let visit = [
-        connect(&server.with_database(copy)),
-        query(),
-        connect(server),
-    ]
-    .join("\n");
+    let visit = server.script_as(&server.with_database(copy), &query());
     if server.is_existing {
         return visit;
     }
