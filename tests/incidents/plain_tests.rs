@@ -11,6 +11,7 @@ use std::time::Duration;
 use peer::block_on;
 use peer::prelude::*;
 use support::dumps::{below, bundles, dumping, remove_kept, text};
+use support::installed::installed;
 use support::wording::STILL_RUNNING;
 use support::{DEADLINE, Folder, Ran, command, run, says, test_name, variable};
 
@@ -382,13 +383,12 @@ fn the_stacks_of_a_hidden_error_precede_the_drops_of_objects() {
     assert!(files.iter().any(has_wait), "{files:?}");
 }
 
-#[test]
-fn the_panic_of_a_task_has_one_report_in_a_stripped_executable() {
+#[peer_test(timetrap = "off")]
+async fn the_panic_of_a_task_has_one_report_in_a_stripped_executable() {
     let folder = Folder::new();
     let stripped = folder.path("stripped");
-    let mut strip = Command::new("strip");
+    let mut strip = Command::new(installed("strip", "binutils"));
     strip.arg(std::env::current_exe().unwrap());
-    // The linker and `strip` are in one package.
     assert!(strip.arg("-o").arg(&stripped).status().unwrap().success());
 
     let mut test = dumping(command(stripped), &folder);

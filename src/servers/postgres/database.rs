@@ -203,12 +203,11 @@ impl Database {
         let Some(run) = self.server.run else {
             return String::new();
         };
-        let has_owner = self.source.owner.is_some();
         let mark = DatabaseMark {
             database: self.name.clone(),
             run,
             has_failed,
-            creator: self.server.user_oid.filter(|_| has_owner),
+            creator: self.source.owner.as_ref().and(self.server.user_oid),
         };
         format!("COMMENT ON DATABASE {} IS '{}';", self.name, mark.comment())
     }

@@ -80,7 +80,8 @@ pub(super) fn replace_marker(
     new: &LeaseMarker,
 ) -> Result<MarkerUpdate> {
     let name = lease_name(number);
-    let (seen, new) = (seen.as_str(), new.as_str());
+    let seen = seen.as_str();
+    let new = new.as_str();
     match connection.request(&["EVAL", REPLACE_MARKER_SCRIPT, "1", &name, seen, new])? {
         Ok(reply) if reply == "1" => Ok(MarkerUpdate::Done),
         Ok(_) => Ok(MarkerUpdate::Outdated),
@@ -98,7 +99,9 @@ pub(super) fn flush_if_unchanged(
     swapdb: u64,
 ) -> Result<bool> {
     let name = lease_name(number);
-    let (number, marker, swapdb) = (number.to_string(), marker.as_str(), swapdb.to_string());
+    let number = number.to_string();
+    let marker = marker.as_str();
+    let swapdb = swapdb.to_string();
     let reply =
         connection.command(&["EVAL", FLUSH_SCRIPT, "1", &name, &number, marker, &swapdb])?;
     Ok(reply == "1")

@@ -106,6 +106,8 @@ async fn runs_take_turns_with_the_only_free_database() -> peer::Result {
 
 #[peer_test(timetrap = "off")]
 async fn version_8_passes_the_tests_of_leases() -> peer::Result {
+    // Without it, those tests skip themselves.
+    installed("redis-server", "redis-server");
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
     let cache = cache.unwrap_or_else(|| std::env::home_dir().unwrap().join(".cache"));
     let bin = cache.join("peer-redis-8/bin");

@@ -49,7 +49,8 @@ pub(super) fn update(scope: &Scope) {
         bundles.remove(&scope.id());
     }
 
-    let (test, problem) = (scope.clone(), Problem::Panicked(panic.clone()));
+    let test = scope.clone();
+    let problem = Problem::Panicked(panic.clone());
     // The calling thread is panicking.
     let page = threads::run_on_new_thread("peer-report", move || write(&test, problem));
     if let Some(page) = page.flatten() {

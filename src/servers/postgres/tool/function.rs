@@ -27,8 +27,9 @@ use crate::{EnvValue, StartOptions};
 /// as from `spawn_blocking` or `timeout`. `peer` cannot examine a failure that lies deeper, as in a
 /// `Vec<ExitStatus>`, a third `Result` or an inner `anyhow::Result<ExitStatus>`, and does not wait
 /// for a `Child` or a `JoinHandle`. The test that runs such a function gets a
-/// [warning](crate::Warning::Setup). So does `Ok(false)`, and an `Option<i32>` other than
-/// `Some(0)`, which may be an exit code. Any other value counts as a success, even a number.
+/// [warning](crate::Warning::Setup). It also gets one for `Ok(false)`, and for an `Option<i32>`
+/// other than `Some(0)`, which may be an exit code. Any other value counts as a success, even a
+/// number.
 ///
 /// The compiler infers `Form`. Other crates cannot implement this trait.
 #[diagnostic::on_unimplemented(
