@@ -33,18 +33,21 @@ mod url_parts;
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let text = String::from_utf8_lossy(input);
-    if let Ok(url) = url::Url::parse(&text, &["postgres", "redis"]) {
-        drop(url.for_libpq().complete());
+    if let Ok(url) = url::DatabaseUrl::parse(&text, &["postgres", "redis"]) {
+        drop(url.for_libpq().to_string_with_password());
     }
     drop(reply::read_reply(&mut &input[..]));
-    drop(mark::Mark::parse("a", &text));
+    drop(mark::DatabaseMark::parse("a", &text));
 
     let sql = text.to_ascii_lowercase();
     assert!(sections::up_section(input).sql.len() <= input.len());
-    assert!(script::refusal(&sql, false).is_none() || script::refusal(&sql, true).is_some());
-    assert!(!script::properties(&sql, true).in_transaction);
+    assert!(
+        script::reason_to_refuse(&sql, false).is_none()
+            || script::reason_to_refuse(&sql, true).is_some()
+    );
+    assert!(!script::analyze(&sql, true).in_transaction);
 
     let mut names: Vec<String> = text.lines().map(str::to_owned).collect();
     order::sort(&mut names);
-    drop(order::doubts(&names));
+    drop(order::differences_to_tools(&names));
 });
