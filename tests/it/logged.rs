@@ -185,7 +185,9 @@ fn an_unusable_record_changes_no_verdict_and_hides_nothing() {
 fn a_file_that_is_no_record_is_named_and_unchanged() {
     let project = Project::new();
     std::fs::write(project.record(), "mine").unwrap();
-    for test in ["annotated", "plain"] {
+    // The portable back end cannot tell that a plain test has passed, so it records nothing.
+    let plain = peer_base::os::IS_LINUX_BACKEND.then_some("plain");
+    for test in ["annotated"].into_iter().chain(plain) {
         let text = run(&mut project.command(test, &[REFUSAL])).passed().text();
         says(&text, &[project.record().to_str().unwrap()]);
     }
