@@ -123,6 +123,8 @@ async fn uses_a_shared_namesake() -> peer::Result {
 
 #[peer::shared]
 async fn shared_quiet_node() -> peer::Result<()> {
+    // This node has ended before the test gets the other one, so it takes no number.
+    ct_peer!().await?.stop().await?;
     ct_peer!().await?;
     Ok(())
 }

@@ -164,11 +164,15 @@ pub(crate) fn hand_over_resources(scope: &Scope) -> FixtureResources {
     let mut directories = Vec::from_iter(scope.directory());
     directories.extend(used_servers.directories);
 
+    // A server that has only prepared another one must not take a number in the test's labels.
+    let running: Vec<&str> = processes.iter().map(|it| it.name.as_str()).collect();
+    let labels = scope.labels().restricted_to(&running);
+
     FixtureResources {
         directories,
         processes,
         functions: USED_FUNCTIONS.lock().keys().cloned().collect(),
-        labels: scope.labels(),
+        labels,
     }
 }
 
