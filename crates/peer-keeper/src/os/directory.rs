@@ -1,19 +1,38 @@
-//! Removes the directories of peers.
+//! Removes the directories of peers, and marks those that the keeper must spare.
 //!
 //! `std::fs::remove_dir_all` would also empty a file system that is mounted inside, such as a bind
 //! mount of the user's data. So this module enters a directory only after `rmdir` has called it not
 //! empty. For a mount point, `rmdir` fails with `EBUSY` instead.
 
 use std::ffi::{OsStr, OsString};
+use std::fs::{self, Permissions};
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use rustix::fs::{
     AtFlags, CWD, Dir, FileType, Mode, OFlags, chmodat, fchmod, fstat, openat, unlinkat,
 };
 use rustix::io::Errno;
+
+/// The mode of a protected directory. A temp directory has no such mode before that.
+const PROTECTED_MODE: u32 = 0o711;
+/// The permission bits and the sticky bit.
+pub const MODE_MASK: u32 = 0o1777;
+
+/// Marks the temp directory of a scope, so that neither the keeper nor a later run removes it. The
+/// mark is a mode, because a full disk may have no room for a file or a new name.
+pub fn protect(path: &Path) -> io::Result<()> {
+    fs::set_permissions(path, Permissions::from_mode(PROTECTED_MODE))
+}
+
+/// Whether a directory has the mark of [`protect`].
+pub fn is_protected(path: &Path) -> bool {
+    path.metadata()
+        .is_ok_and(|metadata| metadata.permissions().mode() & MODE_MASK == PROTECTED_MODE)
+}
 
 /// Removes a directory recursively, including subdirectories that lack permissions. The caller must
 /// have a proof that the directory is its own.

@@ -74,7 +74,7 @@ impl LeftoverResources {
     ///
     /// Proof of ownership: the keeper has seen the creator of each segment among its descendants.
     /// The origin has chosen the name of each directory at random, and the directory belongs to
-    /// this user and is no link.
+    /// this user and is no link. One that the origin has protected may have the only copy of a file.
     pub(super) fn remove(&self) {
         let own_segments: Vec<_> = self
             .is_from_descendant
@@ -86,7 +86,7 @@ impl LeftoverResources {
         for path in &self.directories {
             // The origin names a directory before it creates it, so the path may be missing or
             // belong to another user.
-            if secure_dir::is_own(path) {
+            if secure_dir::is_own(path) && !directory::is_protected(path) {
                 // The origin is gone, so an error cannot be reported.
                 let _ = directory::remove(path);
             }
@@ -121,4 +121,30 @@ fn ancestor_among_children(pid: u32) -> Option<u32> {
     std::iter::successors(ProcessTableEntry::read(pid), read_parent)
         .find(|process| process.parent == std::process::id())
         .map(|child| child.pid)
+}
+
+#[cfg(test)]
+mod tests {
+    use peer_base::text::unique_name::random_name;
+
+    use super::*;
+
+    #[test]
+    fn a_protected_directory_stays() {
+        let mut leftovers = LeftoverResources::default();
+        let mut register = || {
+            let path = std::env::temp_dir().join(random_name("peer-leftover"));
+            secure_dir::create(&path).unwrap();
+            leftovers.directories.insert(path.clone());
+            path
+        };
+        let ordinary = register();
+        let protected = register();
+        directory::protect(&protected).unwrap();
+
+        leftovers.remove();
+        assert!(!ordinary.exists());
+        assert!(protected.exists());
+        std::fs::remove_dir(protected).unwrap();
+    }
 }
