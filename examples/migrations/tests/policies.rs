@@ -14,7 +14,7 @@ async fn a_tenant_writes_only_its_own_notes() -> peer::Result {
         .await?;
     let forged = db.sql("SET app.tenant = 'ada'; INSERT INTO notes VALUES ('bob')");
     let error = forged.await.unwrap_err().to_string();
-    assert!(error.contains("row-level security"), "{error}");
+    assert!(error.contains("violates row-level security"), "{error}");
 
     // The policy would hide the row of another tenant from `app`.
     assert_eq!(db.as_superuser().sql("TABLE notes").await?, "ada");

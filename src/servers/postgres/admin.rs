@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::exchange;
 use super::mark::RunIdentity;
-use super::psql::{self, PsqlLogin};
+use super::psql::{self, AdminRights, PsqlLogin};
 use super::session::PsqlSession;
 use crate::servers::blocking;
 use crate::servers::error::{ErrorKind, Result, print_note_once};
@@ -36,6 +36,7 @@ pub(super) struct ServerAdmin {
     pub(super) run: Option<RunIdentity>,
     /// On an existing server, the OID of the user of its URL.
     pub(super) user_oid: Option<u32>,
+    pub(super) rights: AdminRights,
 }
 
 impl ServerAdmin {
@@ -52,6 +53,7 @@ impl ServerAdmin {
             socket_directory: served.is_ok().then_some(directory),
             run: None,
             user_oid: None,
+            rights: AdminRights::Superuser,
         })
     }
 

@@ -135,6 +135,7 @@ impl Database {
         let name = name::database_name_for_test(&crate::test_name());
         let logins = DatabaseLogins {
             superuser: server.psql.with_database(&name),
+            admin_rights: server.rights,
             owner: source.owner.clone(),
         };
         let login = logins.of_test();
@@ -304,14 +305,15 @@ impl Database {
     pub(super) fn logins(&self) -> DatabaseLogins {
         DatabaseLogins {
             superuser: self.server.psql.with_database(&self.name),
+            admin_rights: self.server.rights,
             owner: self.source.owner.clone(),
         }
     }
 
     /// Returns a handle to the same database that logs in as the superuser, and not as the role of
     /// the option [`owner`](super::Postgres::owner). On an existing server, that is the user of
-    /// `PEER_POSTGRES_URL`, with `row_security=off` in the URL's `options`. So if that user is no
-    /// superuser, a statement fails where a policy would hide rows.
+    /// `PEER_POSTGRES_URL`. If that user is no superuser and lacks `BYPASSRLS`, the URL's `options`
+    /// have `row_security=off`, so a statement fails where a policy would hide rows.
     ///
     /// A policy hides rows from the owner. So use this handle to assert that a row does not exist:
     ///
@@ -384,7 +386,7 @@ impl Database {
         }
         match &self.source.owner {
             Some(owner) if owner != self.user() => {
-                role_hints::explain_superuser_error(error, &self.login, owner)
+                role_hints::explain_superuser_error(error, &self.logins(), owner)
             }
             _ => error,
         }

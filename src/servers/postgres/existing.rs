@@ -8,7 +8,7 @@ use rustix::system::uname;
 use super::admin::ServerAdmin;
 use super::installation::find_psql;
 use super::mark::RunIdentity;
-use super::psql::PsqlLogin;
+use super::psql::{AdminRights, PsqlLogin};
 use super::session::PsqlSession;
 use super::{name, reclaim};
 use crate::servers::error::{ErrorKind, Result, WithKind, print_note};
@@ -18,11 +18,12 @@ use crate::servers::versions::parse_major_version;
 
 pub(super) const URL_VARIABLE: &str = "PEER_POSTGRES_URL";
 
-/// Asks for the server's version and time, the user's OID, and what libpq has made of the URL and
-/// of its variables.
+/// Asks for the server's version and time, the user's OID and rights, and what libpq has made of the
+/// URL and of its variables.
 const DESCRIBE_SERVER_SCRIPT: &str = "
     SHOW server_version; SELECT extract(epoch FROM now())::bigint;
     SELECT oid FROM pg_roles WHERE rolname = user;
+    SELECT rolsuper, rolbypassrls FROM pg_roles WHERE rolname = user;
     SELECT :'HOST'; SELECT :'PORT'; SELECT :'USER'; SELECT :'DBNAME'";
 
 pub(super) fn configured_url() -> Result<Option<DatabaseUrl>> {
@@ -50,7 +51,7 @@ async fn existing_server(program: PathBuf) -> Result<ServerAdmin> {
         .run(DESCRIBE_SERVER_SCRIPT)
         .map_err(|it| it.with_headline(&headline))?;
     let rows: Vec<&str> = answer.lines().collect();
-    let [version, now, user_oid, host, port, user, database] = rows[..] else {
+    let [version, now, user_oid, rights, host, port, user, database] = rows[..] else {
         return Err(ErrorKind::Connection.error(format!("{headline}: it answers `{answer}`")));
     };
 
@@ -71,6 +72,7 @@ async fn existing_server(program: PathBuf) -> Result<ServerAdmin> {
     let server = ServerAdmin {
         run: Some(run),
         user_oid: user_oid.parse().ok(),
+        rights: parse_rights(rights),
         ..ServerAdmin::serve(psql, session)?
     };
     if let Err(error) = reclaim::drop_abandoned(&server, run).await {
@@ -81,6 +83,15 @@ async fn existing_server(program: PathBuf) -> Result<ServerAdmin> {
     let server_at_end = server.clone();
     crate::at_end(move |_| reclaim::drop_unused_roles(&server_at_end, run));
     Ok(server)
+}
+
+/// Parses the columns `rolsuper` and `rolbypassrls`.
+fn parse_rights(row: &str) -> AdminRights {
+    match row.split_once('|') {
+        Some(("t", _)) => AdminRights::Superuser,
+        Some((_, "t")) => AdminRights::BypassesPolicies,
+        _ => AdminRights::Ordinary,
+    }
 }
 
 /// Hashes the machine, the user and cargo's target directory.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::initdb::DataDirectory;
 use super::process::ServerConfig;
-use super::psql::{DatabaseLogins, PsqlProgram};
+use super::psql::{AdminRights, DatabaseLogins, PsqlProgram};
 use super::server::Server;
 use super::steps::{self, SetupPlan, SetupStep, SharedStep, ToolSharing};
 use super::tool::ToolAttempt;
@@ -39,6 +39,7 @@ pub(super) async fn start(
 
     let logins = DatabaseLogins {
         superuser: psql,
+        admin_rights: AdminRights::Superuser,
         owner,
     };
     if !is_complete {
@@ -120,6 +121,7 @@ async fn migrated_data(
         .await?;
     let logins = DatabaseLogins {
         superuser: psql,
+        admin_rights: AdminRights::Superuser,
         owner,
     };
     let applied = steps::apply_shared_steps(steps, logins.clone()).await?;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::admin::ServerAdmin;
 use super::psql::{self, PsqlLogin};
 use crate::servers::blocking::run_on_thread;
+use crate::servers::error::Result;
 
 /// Selects whether the role bypasses all policies, and then the first tables whose policies it
 /// bypasses. The tables of extensions are not the user's.
@@ -20,19 +21,19 @@ const BYPASSED_TABLES_QUERY: &str = "
 
 const MAX_NAMED_TABLES: usize = 3;
 
-/// The time limit of that query, which may run after its test has ended.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time limit of that query, which may run after its test has ended. It includes the wait for
+/// a free session of the run.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns a note if `database` has policies that do not apply to its user.
 pub(super) async fn note_if_bypassed(database: &PsqlLogin) -> Option<String> {
-    // If the user cannot connect, the test itself reports that.
     let rows = psql::run_script(
         database.command(),
         BYPASSED_TABLES_QUERY.into(),
         QUERY_TIMEOUT,
     )
     .await;
-    note(&database.url.user, &rows.ok()?)
+    note(&database.url.user, rows)
 }
 
 /// Like [`note_if_bypassed`], through a session that the run already has on a shared server.
@@ -43,10 +44,18 @@ pub(super) async fn note_if_bypassed_on(
     let script = server.psql.script_as(database, BYPASSED_TABLES_QUERY);
     let server = server.clone();
     let rows = run_on_thread(move || server.blocking_sql(&script, QUERY_TIMEOUT)).await;
-    note(&database.url.user, &rows.ok()?)
+    note(&database.url.user, rows)
 }
 
-fn note(role: &str, rows: &str) -> Option<String> {
+/// Returns the note for the result of [`BYPASSED_TABLES_QUERY`].
+fn note(role: &str, rows: Result<String>) -> Option<String> {
+    let rows = match rows {
+        Ok(rows) => rows,
+        Err(error) => {
+            let headline = format!("cannot check whether row level security applies to `{role}`");
+            return Some(error.with_headline(headline).to_string());
+        }
+    };
     let (bypasses_all, tables) = rows.split_once('\n')?;
     let tables: Vec<&str> = tables.lines().collect();
 
@@ -73,16 +82,23 @@ fn note(role: &str, rows: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::servers::error::ErrorKind;
+
+    #[test]
+    fn a_check_that_fails_gets_a_note() {
+        let failed = note("app", Err(ErrorKind::Connection.error("too slow"))).unwrap();
+        assert!(failed.contains("cannot check") && failed.contains("too slow"));
+    }
 
     #[test]
     fn a_note_names_the_first_tables_and_the_remedy() {
-        assert_eq!(note("postgres", "t"), None);
+        assert_eq!(note("postgres", Ok("t".into())), None);
 
-        let of_superuser = note("postgres", "t\na\nb\nc\nd\ne").unwrap();
+        let of_superuser = note("postgres", Ok("t\na\nb\nc\nd\ne".into())).unwrap();
         assert!(of_superuser.contains("`a`, `b`, `c` and 2 more"));
         assert!(of_superuser.contains(".owner("));
 
-        let of_owner = note("app", "f\na").unwrap();
+        let of_owner = note("app", Ok("f\na".into())).unwrap();
         assert!(of_owner.contains("FORCE") && !of_owner.contains(".owner("));
     }
 }

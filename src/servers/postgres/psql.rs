@@ -26,11 +26,23 @@ pub(in crate::servers) struct PsqlLogin {
     pub(super) is_existing: bool,
 }
 
+/// What the user that creates the databases may do. Only that of an existing server can be less than
+/// a superuser.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum AdminRights {
+    Superuser,
+    /// The user has `BYPASSRLS`.
+    BypassesPolicies,
+    Ordinary,
+}
+
 /// The two ways to log in to one database.
 #[derive(Clone)]
 pub(super) struct DatabaseLogins {
     /// On an existing server, this is the user of its URL.
     pub(super) superuser: PsqlLogin,
+    /// What `superuser` may really do.
+    pub(super) admin_rights: AdminRights,
     /// The role of the option `owner`.
     pub(super) owner: Option<String>,
 }
@@ -45,9 +57,12 @@ impl DatabaseLogins {
 
     /// The login of `as_superuser`. Policies may apply to the user of an existing server. Its
     /// statements then fail, and do not silently miss rows.
+    ///
+    /// No other user gets that setting, because it also fails the statements that run as another
+    /// role, as after `SET ROLE` or in a `SECURITY DEFINER` function.
     pub(super) fn seeing_all_rows(&self) -> PsqlLogin {
         let mut psql = self.superuser.clone();
-        if psql.is_existing {
+        if self.admin_rights == AdminRights::Ordinary {
             let default_options = std::env::var("PGOPTIONS").unwrap_or_default();
             psql.url = psql.url.with_setting("row_security=off", &default_options);
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::admin::ServerAdmin;
 use super::existing::URL_VARIABLE;
-use super::psql::PsqlLogin;
+use super::psql::{AdminRights, DatabaseLogins};
 use super::statements::quote_literal;
 use crate::servers::error::Error;
 
@@ -38,20 +38,20 @@ pub(super) fn explain_step_of_owner(error: Error, owner: &str) -> Error {
 }
 
 /// Explains the error of a step or a handle with `as_superuser`.
-pub(super) fn explain_superuser_error(error: Error, superuser: &PsqlLogin, owner: &str) -> Error {
+pub(super) fn explain_superuser_error(error: Error, logins: &DatabaseLogins, owner: &str) -> Error {
     // A tool's error may have a backslash before each quote.
     let message = error.to_string().replace("\\\"", "\"");
     if message.contains(&format!("role \"{owner}\" already exists")) {
         return error.with_help("the option `owner` creates this role before the first step");
     }
 
-    if !superuser.is_existing || !lacks_right(&error) {
+    if logins.admin_rights == AdminRights::Superuser || !lacks_right(&error) {
         return error;
     }
     error.with_help(&format!(
         "`as_superuser` has only the rights of `{}`, the user of `{URL_VARIABLE}`; name a superuser \
          in that URL, or unset the variable",
-        superuser.url.user
+        logins.superuser.url.user
     ))
 }
 

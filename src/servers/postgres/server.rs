@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::psql::{DatabaseLogins, PsqlLogin};
+use super::psql::{AdminRights, DatabaseLogins, PsqlLogin};
 use crate::Peer;
 use crate::servers::error::Error;
 use crate::servers::launch::stands_for_peer;
@@ -47,6 +47,7 @@ impl Server {
     pub fn as_superuser(&self) -> Self {
         let logins = DatabaseLogins {
             superuser: self.superuser.clone(),
+            admin_rights: AdminRights::Superuser,
             owner: None,
         };
         Self::new(self.peer.clone(), logins)

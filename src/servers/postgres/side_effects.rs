@@ -6,29 +6,36 @@
 use std::collections::BTreeSet;
 
 use super::admin::ServerAdmin;
+use super::mark::ROLE_COMMENT_PREFIX;
 use crate::servers::error::Result;
 
 /// Selects a row for each property of a role, and of a database that belongs to no test. Its
-/// columns are the fields of [`ServerProperty`]. The memberships of a superuser have no effect, and
-/// the user of an existing server becomes a member of the roles that it creates.
-const PROPERTIES_QUERY: &str = r"
-    SELECT concat_ws(E'\t', 'database', datname, '', md5(concat(datacl, ARRAY(
-        SELECT setconfig::text FROM pg_db_role_setting
-        WHERE setdatabase = pg_database.oid ORDER BY setrole))))
-    FROM pg_database WHERE datname !~ '^peer_'
-    UNION ALL
-    SELECT concat_ws(E'\t', 'role', rolname, '', concat(rolsuper, rolinherit, rolcreaterole,
-        rolcreatedb, rolcanlogin, rolreplication, rolbypassrls, rolconnlimit, rolvaliduntil))
-    FROM pg_roles
-    UNION ALL
-    SELECT concat_ws(E'\t', 'setting', coalesce(rolname, 'ALL'), split_part(pair, '=', 1),
-        md5(pair))
-    FROM pg_db_role_setting LEFT JOIN pg_roles ON pg_roles.oid = setrole, unnest(setconfig) pair
-    WHERE setdatabase = 0
-    UNION ALL
-    SELECT concat_ws(E'\t', 'membership', rolname, pg_get_userbyid(roleid), '')
-    FROM pg_auth_members JOIN pg_roles ON pg_roles.oid = member
-    WHERE NOT rolsuper AND rolname <> user";
+/// columns are the fields of [`ServerProperty`]. The memberships of a superuser have no effect. The
+/// user of an existing server becomes a member of the roles that `peer` creates, and since
+/// PostgreSQL 16 an administrator of each role that it creates.
+fn properties_query() -> String {
+    format!(
+        r"
+        SELECT concat_ws(E'\t', 'database', datname, '', md5(concat(datacl, ARRAY(
+            SELECT setconfig::text FROM pg_db_role_setting
+            WHERE setdatabase = pg_database.oid ORDER BY setrole))))
+        FROM pg_database WHERE datname !~ '^peer_'
+        UNION ALL
+        SELECT concat_ws(E'\t', 'role', rolname, '', concat(rolsuper, rolinherit, rolcreaterole,
+            rolcreatedb, rolcanlogin, rolreplication, rolbypassrls, rolconnlimit, rolvaliduntil))
+        FROM pg_roles
+        UNION ALL
+        SELECT concat_ws(E'\t', 'setting', coalesce(rolname, 'ALL'), split_part(pair, '=', 1),
+            md5(pair))
+        FROM pg_db_role_setting LEFT JOIN pg_roles ON pg_roles.oid = setrole, unnest(setconfig) pair
+        WHERE setdatabase = 0
+        UNION ALL
+        SELECT concat_ws(E'\t', 'membership', rolname, pg_get_userbyid(roleid), '')
+        FROM pg_auth_members JOIN pg_roles ON pg_roles.oid = member
+        WHERE NOT rolsuper AND NOT (rolname = user AND (admin_option
+            OR concat(shobj_description(roleid, 'pg_authid')) LIKE '{ROLE_COMMENT_PREFIX}%'))"
+    )
+}
 
 /// Adds the passwords, which only a superuser may read.
 const PASSWORDS_QUERY: &str = r"
@@ -60,7 +67,7 @@ pub(super) struct ServerSnapshot(BTreeSet<ServerProperty>);
 
 impl ServerSnapshot {
     pub(super) async fn take(server: &ServerAdmin) -> Result<Self> {
-        let mut query = PROPERTIES_QUERY.to_owned();
+        let mut query = properties_query();
         if !server.psql.is_existing {
             query += PASSWORDS_QUERY;
         }

@@ -208,7 +208,7 @@ fn run_as<T>(
     };
     if as_superuser {
         step(&logins.seeing_all_rows())
-            .map_err(|error| role_hints::explain_superuser_error(error, &logins.superuser, owner))
+            .map_err(|error| role_hints::explain_superuser_error(error, logins, owner))
     } else {
         step(&logins.of_test()).map_err(|error| role_hints::explain_step_of_owner(error, owner))
     }

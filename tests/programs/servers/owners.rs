@@ -310,6 +310,56 @@ async fn driven_with_hidden_rows() -> peer::Result {
     Ok(())
 }
 
+#[peer_test]
+#[ignore = "run by another test"]
+async fn driven_as_another_role() -> peer::Result {
+    let builder = postgres().owner("app").migrate_with(migrate);
+    let db = builder.database().await?.as_superuser();
+    assert_eq!(db.sql("TABLE notes").await?, "1\n2");
+    assert_eq!(db.sql("SET ROLE app; TABLE notes").await?, "1");
+
+    let refused = db.sql(format!("SET ROLE app; {INSERT}")).await.unwrap_err();
+    says(&refused, &["violates row-level security"]);
+    if db.user() == "postgres" {
+        assert!(!refused.to_string().contains("name a superuser"));
+    }
+    Ok(())
+}
+
+#[peer_test(timetrap = "off")]
+async fn on_an_existing_server_policies_apply_to_the_role_that_a_superuser_sets() -> peer::Result {
+    let server = postgres().setting("fsync", "off").start().await?;
+    server
+        .sql("CREATE USER bypasses CREATEDB CREATEROLE BYPASSRLS PASSWORD 'hush'")
+        .await?;
+    let of_bypasser = format!("postgres://bypasses:hush@127.0.0.1:{}", server.port("db"));
+
+    for url in [server.url(), &of_bypasser] {
+        let mut test = driven!("driven_as_another_role", unhurried);
+        whole_run(test.env("PEER_POSTGRES_URL", url)).passed();
+    }
+    Ok(())
+}
+
+#[peer_test(timetrap = "off")]
+async fn a_new_membership_of_the_user_of_an_existing_server_gets_a_note() -> peer::Result {
+    let server = postgres().setting("fsync", "off").start().await?;
+    server
+        .sql("CREATE USER ci CREATEDB CREATEROLE PASSWORD 'hush'")
+        .await?;
+    let url = format!("postgres://ci:hush@127.0.0.1:{}", server.port("db"));
+    let run = |sql: &str| {
+        let mut test = driven_with("files", sql);
+        whole_run(test.env("PEER_POSTGRES_URL", &url)).passed()
+    };
+
+    let text = run("CREATE ROLE reporting").text();
+    assert!(!text.contains("peer: "), "{text}");
+    run("GRANT reporting TO CURRENT_USER")
+        .says(&["the membership in `reporting` of the role `ci`"]);
+    Ok(())
+}
+
 #[peer_test(timetrap = "off")]
 async fn a_user_with_too_few_rights_fails_the_test_and_leaves_nothing() -> peer::Result {
     let server = postgres().setting("fsync", "off").start().await?;
