@@ -288,6 +288,27 @@ fn the_panic_that_ends_the_process_is_the_headline() {
     }
 }
 
+#[test]
+#[ignore = "run by another test"]
+fn exits_after_many_panics() {
+    priv_dir().unwrap();
+    for message in ["one", "two", "three", "four", "five", "six"] {
+        panic_on_a_thread(message);
+    }
+    exit_after_panics();
+    panic_on_a_thread(BUG);
+}
+
+#[test]
+fn the_panic_that_exits_is_the_headline_after_many_others() {
+    let folder = Folder::new();
+    run(&mut tests(&["exits_after_many_panics"], &folder));
+
+    let [(_, summary)] = bundles(&folder);
+    says(&summary["headline"], &[BUG]);
+    remove_kept(&summary);
+}
+
 /// Libtest runs this after [`outlasts_a_panic`], because of its name.
 #[test]
 #[ignore = "run by another test"]

@@ -14,6 +14,7 @@
 //! evidence waits for the exit of the process, and is kept if the run fails. If the process runs
 //! only one test, its exit status is that test's result, so the test's peers wait for it, too. The
 //! first step of their stop does not wait, so that they are judged as if they had stopped at once.
+//! It waits only if the test has just dropped an object in a node, which a report may still need.
 //!
 //! The panic of a descendant or a task fails no test. A report lists it after the test's own
 //! failure (`background_panics.rs`). Until the test ends, it has a bundle in case the process aborts

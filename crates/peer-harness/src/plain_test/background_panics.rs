@@ -13,16 +13,23 @@ use peer_runtime::scope::Scope;
 /// How many different panics of one test are kept.
 const MAX_PANICS: usize = 5;
 
-/// The first such panics of each running test, by the id of its scope.
-static PANICS: Mutex<BTreeMap<u64, Vec<PanicProblem>>> = Mutex::new(BTreeMap::new());
+/// The panics of each running test, by the id of its scope.
+static PANICS: Mutex<BTreeMap<u64, TestPanics>> = Mutex::new(BTreeMap::new());
 
-/// Records a panic, unless it repeats an earlier one, as when all workers fail the same assertion.
+#[derive(Default)]
+struct TestPanics {
+    /// The first panics, without repetitions, as when all workers fail the same assertion.
+    listed: Vec<PanicProblem>,
+    newest: Option<PanicProblem>,
+}
+
 pub(super) fn record(scope: &Scope, panic: PanicProblem) {
     let mut panics_by_scope = PANICS.lock();
-    let panics = panics_by_scope.entry(scope.id()).or_default();
-    if panics.len() < MAX_PANICS && !panics.iter().any(|known| is_same(known, &panic)) {
-        panics.push(panic);
+    let TestPanics { listed, newest } = panics_by_scope.entry(scope.id()).or_default();
+    if listed.len() < MAX_PANICS && !listed.iter().any(|known| is_same(known, &panic)) {
+        listed.push(panic.clone());
     }
+    *newest = Some(panic);
 }
 
 pub(super) fn forget(scope: &Scope) {
@@ -30,10 +37,18 @@ pub(super) fn forget(scope: &Scope) {
 }
 
 fn all(scope: &Scope) -> Vec<PanicProblem> {
-    PANICS.lock().get(&scope.id()).cloned().unwrap_or_default()
+    let panics_by_scope = PANICS.lock();
+    let panics = panics_by_scope.get(&scope.id());
+    panics.map(|it| it.listed.clone()).unwrap_or_default()
 }
 
 pub(super) fn newest(scope: &Scope) -> Option<PanicProblem> {
+    PANICS.lock().get(&scope.id())?.newest.clone()
+}
+
+/// Unlike [`newest`], this changes at most [`MAX_PANICS`] times.
+#[cfg(feature = "harness")]
+pub(super) fn last_listed(scope: &Scope) -> Option<PanicProblem> {
     all(scope).pop()
 }
 

@@ -29,7 +29,7 @@ struct ProvisionalBundle {
     panic: PanicProblem,
 }
 
-/// Makes the provisional bundle of a test begin with its newest recorded panic, which is the one
+/// Makes the provisional bundle of a test begin with its last listed panic, which is the one
 /// whose hook may abort.
 pub(super) fn update(scope: &Scope) {
     if !bundle::is_enabled() {
@@ -38,7 +38,8 @@ pub(super) fn update(scope: &Scope) {
 
     // Hold the lock meanwhile, so that the hook of a second thread cannot abort any earlier.
     let mut bundles = BUNDLES.lock();
-    let (Some(bundles), Some(panic)) = (bundles.as_mut(), background_panics::newest(scope)) else {
+    let (Some(bundles), Some(panic)) = (bundles.as_mut(), background_panics::last_listed(scope))
+    else {
         return;
     };
     if let Some(written) = bundles.get(&scope.id()) {
