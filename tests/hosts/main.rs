@@ -22,6 +22,7 @@ mod failures;
 mod keeper;
 mod kills;
 mod kubectl;
+mod labels;
 mod machine;
 mod otp_manual;
 mod placed;

@@ -10,8 +10,10 @@ use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
 use peer_base::util::mutex::Mutex;
+use peer_report::facts::labels::Labels;
 use peer_report::facts::line::Line;
 use peer_report::report::Attempt;
+use peer_runtime::PeerState;
 use peer_runtime::scope::{self, Scope, SharedServerProcess, SharedServers};
 
 use super::client::FixtureClient;
@@ -164,16 +166,24 @@ pub(crate) fn hand_over_resources(scope: &Scope) -> FixtureResources {
     let mut directories = Vec::from_iter(scope.directory());
     directories.extend(used_servers.directories);
 
-    // A server that has only prepared another one must not take a number in the test's labels.
-    let running: Vec<&str> = processes.iter().map(|it| it.name.as_str()).collect();
-    let labels = scope.labels().restricted_to(&running);
-
     FixtureResources {
         directories,
         processes,
         functions: USED_FUNCTIONS.lock().keys().cloned().collect(),
-        labels,
+        labels: labels_of_live_peers(scope),
     }
+}
+
+/// A server that has only prepared another one must not take a number in the labels of a test.
+fn labels_of_live_peers(scope: &Scope) -> Labels {
+    let peers = scope.peer_snapshots();
+    let (down, live): (Vec<_>, Vec<_>) = peers
+        .iter()
+        .partition(|peer| matches!(peer.state(), PeerState::Down(_)));
+
+    let mut unused_names: Vec<&str> = down.iter().map(|peer| peer.name()).collect();
+    unused_names.retain(|name| live.iter().all(|peer| peer.name() != *name));
+    scope.labels().without(&unused_names)
 }
 
 /// Catches up with the peers of the calling thread's failing test, and with its shared servers.
