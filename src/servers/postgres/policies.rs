@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::admin::ServerAdmin;
 use super::psql::{self, PsqlLogin};
+use super::statements::quote_literal;
 use crate::servers::blocking::run_on_thread;
 use crate::servers::error::Result;
 
@@ -42,9 +43,25 @@ pub(super) async fn note_if_bypassed_on(
     database: &PsqlLogin,
 ) -> Option<String> {
     let script = server.psql.script_as(database, BYPASSED_TABLES_QUERY);
-    let server = server.clone();
-    let rows = run_on_thread(move || server.blocking_sql(&script, QUERY_TIMEOUT)).await;
+    let rows = query(server, script).await;
+    if rows.is_err() && is_closed(server, &database.url.database).await {
+        return None;
+    }
     note(&database.url.user, rows)
+}
+
+/// Whether a test has dropped or renamed this database, or has forbidden connections to it.
+async fn is_closed(server: &ServerAdmin, database: &str) -> bool {
+    let script = format!(
+        "SELECT count(*) FROM pg_database WHERE datallowconn AND datname = {}",
+        quote_literal(database)
+    );
+    query(server, script).await.is_ok_and(|count| count == "0")
+}
+
+async fn query(server: &ServerAdmin, script: String) -> Result<String> {
+    let server = server.clone();
+    run_on_thread(move || server.blocking_sql(&script, QUERY_TIMEOUT)).await
 }
 
 /// Returns the note for the result of [`BYPASSED_TABLES_QUERY`].

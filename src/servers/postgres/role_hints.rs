@@ -45,7 +45,9 @@ pub(super) fn explain_superuser_error(error: Error, logins: &DatabaseLogins, own
         return error.with_help("the option `owner` creates this role before the first step");
     }
 
-    if logins.admin_rights == AdminRights::Superuser || !lacks_right(&error) {
+    // Only a statement that runs as another role can violate a policy, also for a superuser.
+    let violates_policy = message.contains("violates row-level security");
+    if logins.admin_rights == AdminRights::Superuser || violates_policy || !lacks_right(&error) {
         return error;
     }
     error.with_help(&format!(

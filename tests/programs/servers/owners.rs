@@ -196,6 +196,30 @@ async fn policies_that_do_not_apply_get_one_note() {
 }
 
 #[peer_test(timetrap = "off")]
+async fn a_check_of_policies_that_cannot_run_gets_a_note_unless_the_database_is_closed() {
+    const UNCHECKED: &str = "cannot check whether row level security applies";
+
+    let mut locked_out = driven_with(
+        "in the test",
+        "REVOKE CONNECT ON DATABASE :DBNAME FROM PUBLIC, app",
+    );
+    whole_run(locked_out.env("OWNER", "app"))
+        .passed()
+        .says(&[UNCHECKED]);
+
+    for closes in [
+        "DROP DATABASE :own",
+        "ALTER DATABASE :own ALLOW_CONNECTIONS false",
+    ] {
+        let sql = format!("\\set own :DBNAME\n\\connect postgres\n{closes}");
+        let text = whole_run(&mut driven_with("in the test", &sql))
+            .passed()
+            .text();
+        assert!(!text.contains(UNCHECKED), "{text}");
+    }
+}
+
+#[peer_test(timetrap = "off")]
 async fn a_change_of_a_role_gets_one_note() {
     let sql = "ALTER ROLE CURRENT_USER SET search_path = app";
     for way in ["files", "closure", "template", "in the test"] {
@@ -320,9 +344,7 @@ async fn driven_as_another_role() -> peer::Result {
 
     let refused = db.sql(format!("SET ROLE app; {INSERT}")).await.unwrap_err();
     says(&refused, &["violates row-level security"]);
-    if db.user() == "postgres" {
-        assert!(!refused.to_string().contains("name a superuser"));
-    }
+    assert!(!refused.to_string().contains("name a superuser"));
     Ok(())
 }
 

@@ -25,12 +25,12 @@ static BUNDLES: Mutex<Option<BTreeMap<u64, ProvisionalBundle>>> = Mutex::new(Som
 
 struct ProvisionalBundle {
     page: PathBuf,
-    /// The newest panic of the test, with which the report begins.
+    /// The panic with which the report begins.
     panic: PanicProblem,
 }
 
-/// Makes the provisional bundle of a test begin with its last listed panic, which is the one
-/// whose hook may abort.
+/// Makes the provisional bundle of a test begin with its last listed panic, whose hook may abort. A
+/// repeated or unlisted panic does not rewrite the bundle, so that a loop of panics stays cheap.
 pub(super) fn update(scope: &Scope) {
     if !bundle::is_enabled() {
         return;
