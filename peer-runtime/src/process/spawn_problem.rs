@@ -218,7 +218,7 @@ fn missing_file_hint(option: &str, program: &str) -> String {
             "put the arguments into `args`: `program: \"redis-server\", args: [\"--port\", \
              \"7000\"]`"
         }
-        "program" => "install the program, or set the option `program` to its path",
+        "program" => "install the program, or give the path where it is",
         // An Erlang node, too, can get its command from the option `exec`.
         _ if has_arguments => {
             "write the arguments of `exec` as a list: `exec: (\"ssh\", [\"host\", \"mydb\"])`"

@@ -41,7 +41,9 @@ pub(super) async fn provide_on_shared_server(server: ServerAdmin, role: String) 
         let created = server.sql(create_script(&server.psql, &role)).await;
         created.map_err(|error| explain(error, &server.psql, &role))?;
     }
-    check_rights(&server.psql, &role).await?;
+    if let Err(error) = check_rights(&server.psql, &role).await {
+        return Err(explain_role_of_earlier_run(error, &server, &role).await);
+    }
 
     if server.sql(rights_query(&role)).await? != "can use" {
         let user = &server.psql.url.user;
@@ -53,6 +55,31 @@ pub(super) async fn provide_on_shared_server(server: ServerAdmin, role: String) 
         return Err(ErrorKind::Database.error(text).with_help(&help));
     }
     Ok(())
+}
+
+/// Adds a hint if another run has created the role, whose URL may have had another password.
+async fn explain_role_of_earlier_run(error: Error, server: &ServerAdmin, role: &str) -> Error {
+    let query = format!(
+        "SELECT datname FROM pg_database JOIN pg_roles ON pg_roles.oid = datdba
+        WHERE rolname = {} AND shobj_description(datdba, 'pg_authid') = {} ORDER BY 1",
+        quote_literal(role),
+        quote_literal(&role_comment(role))
+    );
+    // Without an answer, the error lacks only this hint.
+    let databases = server.sql(query).await.unwrap_or_default();
+    if databases.is_empty() {
+        return error;
+    }
+    error.with_help(&format!(
+        "another run has created `{role}` with the password of its own URL, and has left the \
+         databases `{}`; if it has ended, drop them, and then the role",
+        databases.replace('\n', "`, `")
+    ))
+}
+
+/// The mark of a role that `peer` has created.
+fn role_comment(role: &str) -> String {
+    format!("{ROLE_COMMENT_PREFIX}{role}")
 }
 
 /// Selects what the current user can do with this role.
@@ -87,7 +114,7 @@ fn create_script(superuser: &PsqlLogin, role: &str) -> String {
     let identifier = quote_identifier(role);
     let literal = quote_literal(role);
     let password = quote_literal(&superuser.url.password);
-    let mark = quote_literal(&format!("{ROLE_COMMENT_PREFIX}{role}"));
+    let mark = quote_literal(&role_comment(role));
 
     // A user with only `CREATEROLE` must be a member of a role to give it a database.
     let block = format!(

@@ -31,9 +31,14 @@ pub(super) fn explain_step_of_owner(error: Error, owner: &str) -> Error {
     if !lacks_right(&error) {
         return error;
     }
+    let remedy = if error.to_string().contains("to create extension") {
+        "create the extension in an earlier step with `.as_superuser()`, and write `CREATE \
+         EXTENSION IF NOT EXISTS` in this one"
+    } else {
+        "if it needs a superuser, write `.as_superuser()` after it"
+    };
     error.with_help(&format!(
-        "this step runs as the ordinary role `{owner}`; if it needs a superuser, write \
-         `.as_superuser()` after it"
+        "this step runs as the ordinary role `{owner}`; {remedy}"
     ))
 }
 

@@ -117,10 +117,13 @@ fn no_free_database(server: &ExistingServer, unavailable: &UnavailableDatabases)
          that of the URL{unavailable}"
     );
     let setting = unavailable.limiting_setting();
-    let mut help = format!("raise the server's setting `{setting}`");
+    let mut help = format!(
+        "unset the variable, so that the run starts its own server, or raise the server's \
+         setting `{setting}`"
+    );
     if let Some(number) = unavailable.best_to_empty() {
         let command = server.command_to_free(number);
-        help += &format!(", or, if nothing needs database {number}, empty it with `{command}`");
+        help += &format!("; or, if nothing needs database {number}, empty it with `{command}`");
     }
     ErrorKind::Database.error(text).with_help(&help)
 }

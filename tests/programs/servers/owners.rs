@@ -79,11 +79,15 @@ async fn an_own_server_has_the_owner_too() -> peer::Result {
 async fn only_the_marked_steps_run_as_the_superuser() -> peer::Result {
     let extension = "CREATE EXTENSION dblink";
     let refused = with_sql(postgres().owner("app"), extension).database();
-    says(refused.await.unwrap_err(), &["`.as_superuser()`"]);
+    says(
+        refused.await.unwrap_err(),
+        &["`.as_superuser()`", "IF NOT EXISTS"],
+    );
 
     let rows = directory(&[("rows.sql", INSERT)]);
     let builder = with_sql(postgres().owner("app"), extension)
         .as_superuser()
+        .migrate_with(psql("CREATE EXTENSION IF NOT EXISTS dblink"))
         .migrate_with(migrate)
         .fixtures([rows]);
     let refused = builder.clone().database().await.unwrap_err();
@@ -307,10 +311,13 @@ async fn on_an_existing_server_only_the_role_of_peer_is_dropped() -> peer::Resul
 
     let refused = run(&url, "locked", "passes").failed();
     refused.says(&["the role `locked`", "changes no existing role"]);
+    assert!(!refused.text().contains("another run has created"));
     assert_eq!(leftovers(&server).await, "ci locked lookalike 0");
 
     // The databases of another user's failed test keep the role, until that user runs again.
     run(&url, "app", "fails").failed();
+    let other_password = run(server.url(), "app", "passes").failed();
+    other_password.says(&["another run has created `app`", "databases `peer_"]);
     run(server.url(), "other", "passes").passed();
     assert_eq!(leftovers(&server).await, "app ci locked lookalike 2");
     run(&url, "killed", "killed");
