@@ -1,12 +1,9 @@
-//! Tests of the library by behaviour, under the stock harness, in one executable.
+//! The tests of the product, with one module for each subject of the book.
 //!
-//! A test that needs its own process runs this executable again: see [`driven!`].
+//! `peer::main!()` runs them, because libtest cannot report a test as ignored after it has found
+//! that a program is missing. So each test is a `#[peer_test]`: this harness runs no `#[test]`.
 //!
-//! Many tests come from OTP's `peer_SUITE.erl`. These cases of that suite are missing here:
-//! - distribution, ssh, Docker and earlier releases: see the targets `erlang`, `hosts` and
-//!   `programs`;
-//! - adding a code path: an executable contains all its code;
-//! - killing the channel handler of a peer: a thread cannot be killed alone.
+//! The tests and programs that they start in other processes are in `tests/fixtures`.
 #![allow(
     missing_docs,
     clippy::unwrap_used,
@@ -15,32 +12,63 @@
     reason = "tests"
 )]
 
-#[macro_use]
-extern crate support;
-
-mod barrier;
-mod boot;
-mod bystanders;
-mod call;
-mod cluster;
-mod connection;
-mod console;
-mod each;
-mod eventually;
-mod everywhere;
-mod fault;
-mod keeper;
-mod limits;
-mod lints;
-mod logged;
-mod mailbox;
+mod calls;
+mod ci;
+mod cleanup;
+mod crashes;
+mod databases;
+mod erlang;
+mod faults;
+mod harness;
+mod histories;
+mod hosts;
+mod nemesis;
 mod nodes;
-mod otp_manual;
-mod own_macros;
-mod program;
-mod promises;
-mod resources;
-mod scope;
-mod stop;
-mod stopped;
-mod variables;
+mod output;
+mod processes;
+mod programs;
+mod reports;
+
+// The tests of these subjects need permissions of the kernel, so each subject is a group with a
+// hook. A group is an inline module, in which the compiler refuses `mod name;`. Hence `include!`.
+
+/// Skipped time and the faults of clocks.
+#[peer::peer_group]
+mod clocks {
+    include!("clocks/mod.rs");
+
+    #[peer::init_per_group]
+    async fn needs_clocks() {
+        support::needs::clocks().await;
+    }
+}
+
+/// Power loss, other faults of disks, and crash states.
+#[peer::peer_group]
+mod disks {
+    include!("disks/mod.rs");
+
+    #[peer::init_per_group]
+    async fn needs_disks() {
+        support::needs::disks().await;
+    }
+}
+
+/// Test networks and their faults.
+#[peer::peer_group]
+mod network {
+    include!("network/mod.rs");
+
+    #[peer::init_per_group]
+    async fn needs_networks() {
+        support::needs::networks().await;
+    }
+}
+
+#[peer::init_per_suite]
+fn build_fixtures() {
+    support::fixtures::build();
+}
+
+// The limit includes the build of the fixtures. Each wait of a test has a shorter deadline.
+peer::main!(timetrap = "20m");

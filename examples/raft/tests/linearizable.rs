@@ -157,8 +157,8 @@ planted!(
 );
 
 #[init_per_suite]
-async fn needs_networks() -> peer::Result {
-    support::network::require().await
+async fn needs_networks() {
+    support::needs::networks().await;
 }
 
 peer::main!();

@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use crate::fixtures::executable;
 use crate::folder::Folder;
 use crate::process::command;
 use crate::ran::Ran;
-use crate::suite::executable;
 
 /// The maximum number of nodes at once.
 pub const BUDGET: usize = 4;

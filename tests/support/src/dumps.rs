@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::folder::Folder;
 use crate::paths::root;
 
-/// The targets that run `tests/suites/hanging/evidence.rs`, under our harness and under libtest.
+/// The targets that run `tests/fixtures/suites/hanging/evidence.rs`, under our harness and under libtest.
 pub const BOTH: [&str; 2] = ["suite_hanging", "suite_hanging_stock"];
 
 /// Makes a run write its bundles and its job summary into `folder`.
@@ -56,14 +56,14 @@ pub fn text(file: impl AsRef<Path>) -> String {
 
 /// The location of the line of `evidence.rs` that contains `code`.
 pub fn location(code: &str) -> String {
-    location_in("hanging/evidence.rs", &[code]).replace("tests/suites/hanging/", "")
+    location_in("hanging/evidence.rs", &[code]).replace("tests/fixtures/suites/hanging/", "")
 }
 
-/// Returns `FILE:LINE:` for a file in `tests/suites`. Each part of `code` is searched after the one
+/// Returns `FILE:LINE:` for a file in `tests/fixtures/suites`. Each part of `code` is searched after the one
 /// before it, and the last one selects the line.
 #[track_caller]
 pub fn location_in(file: &str, code: &[&str]) -> String {
-    let file = format!("tests/suites/{file}");
+    let file = format!("tests/fixtures/suites/{file}");
     let source = text(root().join(&file));
 
     let mut end = 0;

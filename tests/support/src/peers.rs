@@ -11,7 +11,7 @@ use peer::{Error, Start};
 
 use crate::deadline::DEADLINE;
 use crate::folder::create_fifo;
-use crate::paths::{profile_dir, scratch};
+use crate::paths::scratch;
 use crate::process_table::signal;
 
 /// Both control connections.
@@ -69,20 +69,9 @@ pub fn through_shell(script: &str, argument_zero: &Path) -> peer::Exec {
         .into()
 }
 
-/// The example `server`, which has its own `main`.
+/// The fixture `server`, which has its own `main`.
 pub fn server() -> PathBuf {
-    example("server")
-}
-
-/// The path of an example of this package. `cargo test` builds the examples, too.
-pub fn example(name: &str) -> PathBuf {
-    let example = profile_dir().join("examples").join(name);
-    assert!(
-        example.exists(),
-        "run `cargo build --example {name}` first: no {}",
-        example.display()
-    );
-    example
+    crate::fixtures::executable("server")
 }
 
 /// The error of a start. Panics if the start succeeds or exceeds [`DEADLINE`].

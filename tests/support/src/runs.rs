@@ -16,11 +16,11 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::deadline::{DEADLINE, within};
 use crate::dumps::location_in;
+use crate::fixtures::cargo;
 use crate::folder::Folder;
 use crate::process::Stream;
 use crate::process_table::{ended, processes, signal};
 use crate::ran::Ran;
-use crate::suite::{cargo, executable};
 
 /// The longest wait for cargo, which itself waits while another build locks the target directory.
 const BUILD_LIMIT: Duration = Duration::from_secs(60 * 60);
@@ -143,8 +143,6 @@ pub fn own_with(slots: Option<&Path>, tests: &[&str]) -> Run {
 }
 
 fn start_with_cargo(suite: &str, tests: &[&str], slots: Option<&Path>) -> Run {
-    // This builds all suites at once, so that no test waits for a build later.
-    executable(suite);
     start(
         cargo(&["test"], &[suite]),
         &[&["--"], tests].concat(),

@@ -1,0 +1,1 @@
+//! Calls, objects, messages and barriers.

@@ -1,0 +1,1 @@
+//! Runs under nextest, and what CI systems read.

@@ -1,0 +1,1 @@
+//! Nothing survives a test, and nothing else is killed or deleted.

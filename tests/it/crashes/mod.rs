@@ -1,0 +1,1 @@
+//! The verdict after a crash or another incident, and warnings.

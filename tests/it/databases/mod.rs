@@ -1,0 +1,1 @@
+//! `peer::servers`: PostgreSQL, Redis and migrations.

@@ -1,0 +1,1 @@
+//! Erlang and Elixir nodes, and Rust nodes under Common Test.

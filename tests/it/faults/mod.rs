@@ -1,0 +1,1 @@
+//! Kills, pauses, signals, restarts and upgrades.

@@ -1,0 +1,1 @@
+//! Groups, hooks, order, rounds and slots, and what a run prints.

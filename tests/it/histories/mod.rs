@@ -1,0 +1,1 @@
+//! Workloads, and the checks of what their clients saw.

@@ -1,0 +1,1 @@
+//! Nodes behind ssh, in containers and in batch jobs.

@@ -1,0 +1,1 @@
+//! Random faults, schedules and campaigns.

@@ -1,0 +1,1 @@
+// `main.rs` includes this file in a group.

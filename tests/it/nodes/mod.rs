@@ -1,0 +1,1 @@
+//! Starting and stopping nodes, and their connections, directories and ports.

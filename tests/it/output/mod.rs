@@ -1,0 +1,1 @@
+//! What peers print and read.

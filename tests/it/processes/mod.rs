@@ -1,0 +1,1 @@
+//! What `peer` does to a process: tracing, debuggers and other tools.

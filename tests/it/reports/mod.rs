@@ -1,0 +1,1 @@
+//! The cause in a report, its evidence, and bundles.

@@ -1,0 +1,157 @@
+//! Builds and finds the executables that tests start: the targets of `tests/fixtures`, and the
+//! examples that have tests.
+//!
+//! After [`build`], `target/debug/fixtures` has a link to each of them.
+
+use std::fs::{self, File};
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use rustix::fs::{FlockOperation, flock};
+use serde_json::Value;
+
+use crate::paths::{profile_dir, root};
+use crate::process::{command, run, without_harness};
+
+/// The examples that tests start.
+const EXAMPLES: [&str; 3] = ["daemon", "mydb", "place"];
+
+/// Makes [`build`] do nothing, for a process that cannot run cargo or whose parent has done so.
+pub const ALREADY_BUILT: &str = "PEER_TEST_FIXTURES_BUILT";
+
+/// Builds all fixtures. Of the processes of a nextest run, only the first one does that.
+pub fn build() {
+    if std::env::var_os(ALREADY_BUILT).is_some() {
+        return;
+    }
+
+    let links = links_folder();
+    fs::create_dir_all(&links).unwrap();
+    let lock = File::create(links.join(".lock")).unwrap();
+    flock(&lock, FlockOperation::LockExclusive).unwrap();
+
+    let last_run_file = links.join(".nextest-run");
+    let last_run = fs::read_to_string(&last_run_file).ok();
+    let this_run = std::env::var("NEXTEST_RUN_ID").ok();
+    if this_run.is_some() && this_run == last_run {
+        return;
+    }
+
+    for built in build_with_cargo() {
+        replace_link(&links.join(built.target), &built.executable);
+    }
+    if let Some(this_run) = this_run {
+        fs::write(last_run_file, this_run).unwrap();
+    }
+}
+
+/// Returns the executable of a fixture, by the name of its target.
+#[track_caller]
+pub fn executable(target: &str) -> PathBuf {
+    match links_folder().join(target).canonicalize() {
+        Ok(executable) => executable,
+        Err(error) => panic!("the fixture `{target}` has not been built: {error}"),
+    }
+}
+
+/// Returns a command that runs a suite with these arguments, without backtraces.
+pub fn suite(target: &str, arguments: &[&str]) -> Command {
+    let mut command = command(executable(target));
+    command
+        .args(arguments)
+        .current_dir(root())
+        .env("RUST_BACKTRACE", "0");
+    command
+}
+
+/// Returns a cargo command for these test targets, with the profile of this executable.
+pub fn cargo(arguments: &[&str], targets: &[&str]) -> Command {
+    // `env` restores the default action of interrupts, which are ignored if a shell runs these
+    // tests in the background.
+    let mut command = Command::new("env");
+    command
+        .arg("--default-signal=INT,TERM")
+        .arg(std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned()));
+
+    // Select the whole workspace, as the README does. For a part of it, cargo would build the
+    // dependencies again.
+    command.args(arguments).args(["--workspace", "--locked"]);
+    if !cfg!(debug_assertions) {
+        command.arg("--release");
+    }
+    for target in targets {
+        command.args(["--test", target]);
+    }
+
+    command.current_dir(root());
+    without_harness(&mut command);
+    command
+}
+
+fn links_folder() -> PathBuf {
+    profile_dir().join("fixtures")
+}
+
+/// Replaces the link in one step, because another run may be using it.
+fn replace_link(link: &Path, executable: &Path) {
+    let new_link = link.with_file_name(peer::random_name(".link"));
+    symlink(executable, &new_link).unwrap();
+    fs::rename(new_link, link).unwrap();
+}
+
+/// An executable that cargo has built.
+struct Built {
+    target: String,
+    executable: PathBuf,
+}
+
+fn build_with_cargo() -> Vec<Built> {
+    let mut build = cargo(&["build", "--message-format=json-render-diagnostics"], &[]);
+    let mut wanted = Vec::new();
+    for target in fixture_targets() {
+        let kind = target["kind"][0].as_str().unwrap();
+        let name = target["name"].as_str().unwrap();
+        if name.starts_with("suite_") && std::env::var_os("SKIP_SUITES").is_some() {
+            continue;
+        }
+        build.arg(format!("--{kind}={name}"));
+        wanted.push(name.to_owned());
+    }
+    for example in EXAMPLES {
+        build.arg(format!("--example={example}"));
+        wanted.push(example.to_owned());
+    }
+
+    // Cargo shows its progress and its errors, as in the build that came before this one.
+    build.stderr(std::process::Stdio::inherit());
+    let ran = run(&mut build);
+    assert_eq!(ran.code, Some(0), "cargo could not build the fixtures");
+
+    let executables = ran.stdout.lines().filter_map(parse_executable);
+    executables
+        .filter(|built| wanted.contains(&built.target))
+        .collect()
+}
+
+/// The targets of `tests/fixtures`, as `cargo metadata` describes them.
+fn fixture_targets() -> Vec<Value> {
+    let mut metadata = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    metadata
+        .args(["metadata", "--no-deps", "--format-version=1"])
+        .current_dir(root());
+    let metadata: Value = serde_json::from_str(&run(&mut metadata).passed().stdout).unwrap();
+
+    let mut packages = metadata["packages"].as_array().unwrap().iter();
+    let fixtures = packages.find(|package| package["name"] == "peer-fixtures");
+    fixtures.unwrap()["targets"].as_array().unwrap().clone()
+}
+
+/// Returns the executable that a message of cargo announces, if any.
+fn parse_executable(message: &str) -> Option<Built> {
+    let message: Value = serde_json::from_str(message).ok()?;
+    Some(Built {
+        target: message["target"]["name"].as_str()?.to_owned(),
+        executable: message["executable"].as_str()?.into(),
+    })
+}

@@ -1,0 +1,51 @@
+//! Ignores a test where the kernel refuses what it needs.
+//!
+//! `#[peer_test(network)]` and similar arguments take effect before the body of a test. Such a test
+//! is in a group, whose `#[init_per_group]` calls one of these functions.
+
+use peer::prelude::*;
+
+use crate::deadline::DEADLINE;
+use crate::installed::skip_unavailable;
+
+/// Ignores the test or group if this machine has no test networks.
+pub async fn networks() {
+    let node = ct_peer!().await.unwrap();
+    let refusal = node.call(refusal_of_network, ()).timeout(DEADLINE).await;
+    node.stop().await.unwrap();
+
+    if let Some(why) = refusal.unwrap() {
+        skip_unavailable(why);
+    }
+}
+
+/// Ignores the test or group if this machine has no simulated disks.
+pub async fn disks() {
+    skip_if_refused(ct_peer!({ disk: true })).await;
+}
+
+/// Ignores the test or group if peers cannot have clocks on this machine.
+pub async fn clocks() {
+    skip_if_refused(ct_peer!({ clock: true })).await;
+}
+
+/// Tries to create a network, and returns the reason if this machine does not offer that.
+#[remote]
+async fn refusal_of_network() -> Option<String> {
+    match peer::Net::create().await {
+        Err(error) if error.is_not_available() => Some(error.to_string()),
+        _ => None,
+    }
+}
+
+async fn skip_if_refused(start: peer::Start) {
+    match start.await {
+        Ok(node) => node.stop().await.unwrap(),
+        Err(error) => {
+            let message = error.to_string();
+            let is_refused = error.is_bad_option() || message.contains("the kernel refuses");
+            assert!(is_refused, "{message}");
+            skip_unavailable(message);
+        }
+    }
+}
