@@ -112,7 +112,7 @@ install_oldest_rust() {
     [ -x "$OLDEST_RUST/bin/rustc" ] || from_conda "$OLDEST_RUST" "rust=$version"
 }
 
-# tests/disks needs etcd 3.4.16, which loses a write, beside Debian's fixed one.
+# The tests of disks need etcd 3.4.16, which loses a write, beside Debian's fixed one.
 install_etcd() {
     [ -x /usr/bin/etcd ] || from_debian etcd-server
     export PATH=$PATH:$cache/peer-etcd/bin
@@ -149,16 +149,11 @@ install_runtimes() {
     local missing=()
     [ -x /usr/bin/javac ] || missing+=(default-jdk-headless)
     [ -x /usr/bin/go ] || missing+=(golang-go)
-    command -v node >/dev/null || missing+=(nodejs)
-    [ -x /usr/bin/python3 ] || missing+=(python3)
     from_debian "${missing[@]}"
 }
 
-install_services() {
-    local missing=()
-    [ -x /usr/sbin/nats-server ] || missing+=(nats-server)
-    [ -x /usr/sbin/mariadbd ] || missing+=(mariadb-server)
-    from_debian "${missing[@]}"
+install_mariadb() {
+    [ -x /usr/sbin/mariadbd ] || from_debian mariadb-server
 }
 
 install_browser() {
@@ -201,7 +196,7 @@ unpack_debians() {
     run 15m xargs --max-args=1 --max-procs=2 tests/erlang/debian <<<"trixie sid"
 }
 
-# What the tests of the step `programs` use. `PEER_FAIL_ON_SKIP` makes them fail without it.
+# What `cargo test --workspace` needs to skip no test.
 install_programs() {
     local missing=()
     command -v erl >/dev/null || missing+=(erlang-base)
@@ -213,6 +208,8 @@ install_programs() {
     command -v sqlite3 >/dev/null || missing+=(sqlite3)
     command -v tshark >/dev/null || missing+=(tshark)
     [ -x /usr/bin/python3 ] || missing+=(python3)
+    command -v node >/dev/null || missing+=(nodejs)
+    [ -x /usr/sbin/nats-server ] || missing+=(nats-server)
     command -v gdb >/dev/null || missing+=(gdb)
     command -v strace >/dev/null || missing+=(strace)
     command -v valgrind >/dev/null || missing+=(valgrind)
@@ -239,4 +236,15 @@ install_programs() {
     [ -x "$cache/peer-readers/bin/cargo2junit" ] ||
         run 5m cargo install --quiet --locked --debug --root "$cache/peer-readers" cargo2junit
     start_docker
+}
+
+# What the tests that are ignored as slow need, besides `install_programs`.
+install_slow_programs() {
+    install_slurm
+    install_kubernetes
+    install_podman
+    install_browser
+    install_runtimes
+    install_mariadb
+    unpack_debians
 }

@@ -20,7 +20,7 @@ jobs:
         # The steps of one job share a build.
         steps: >-
           ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '["all", "newest"]'
-          || '["lint package", "test programs", "frozen lint_consumers", "survival ui"]') }}
+          || '["lint", "test survival", "frozen"]') }}
     runs-on: ubuntu-latest
     timeout-minutes: ${{ matrix.steps == 'all' && 330 || 120 }}
     # The steps need Debian and root, and start namespaces and containers. tests/ui expects the messages of this Rust.
@@ -30,7 +30,7 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
-          # `compatibility` builds earlier releases.
+          # `releases` builds earlier releases.
           fetch-depth: 0
       - run: git config --system --add safe.directory '*'
       # Ubuntu restricts user namespaces, and `--privileged` exempts only root. Some tests run as another user.

@@ -9,6 +9,7 @@ mod features;
 mod imports;
 mod map;
 mod modules;
+mod omissions;
 mod package;
 mod procfs;
 mod servers;
@@ -68,6 +69,16 @@ fn the_tests_of_the_readme_and_the_tutorial_run() {
 #[test]
 fn ci_runs_the_examples_that_cargo_leaves_out() {
     examples::targets_missing_from_ci().none();
+}
+
+#[test]
+fn only_slow_tests_are_ignored() {
+    omissions::unexplained_ignores().none();
+}
+
+#[test]
+fn no_test_is_lost_for_lack_of_its_harness() {
+    omissions::plain_tests_without_libtest().none();
 }
 
 #[test]

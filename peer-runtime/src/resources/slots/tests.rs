@@ -29,16 +29,12 @@ impl TempSlotDir {
         SlotPool::open(&self.0, budget).unwrap()
     }
 
-    /// Runs an ignored test of this module in another process, which uses the same slots.
+    /// Runs a test of this module in another process, which finds the same slots through
+    /// [`DIRECTORY_VARIABLE`].
     fn child(&self, test: &str) -> Child {
         let mut command = Command::new(std::env::current_exe().unwrap());
         let (_crate, module) = module_path!().split_once("::").unwrap();
-        command.args([
-            "--ignored",
-            "--exact",
-            &format!("{module}::{test}"),
-            "--nocapture",
-        ]);
+        command.args(["--exact", &format!("{module}::{test}"), "--nocapture"]);
         command
             .env(DIRECTORY_VARIABLE, &self.0)
             .stdin(Stdio::piped())
@@ -52,11 +48,6 @@ impl Drop for TempSlotDir {
     fn drop(&mut self) {
         let _ = fs::remove_dir_all(&self.0);
     }
-}
-
-fn slots_of_parent(budget: u32) -> SlotPool {
-    let directory = std::env::var_os(DIRECTORY_VARIABLE).unwrap();
-    SlotPool::open(Path::new(&directory), budget).unwrap()
 }
 
 fn acquire_slots(slots: &SlotPool, weight: u32) -> HeldSlots {
@@ -76,11 +67,10 @@ fn within<T: Send + 'static>(description: &str, wait: impl FnOnce() -> T + Send 
         .unwrap_or_else(|error| panic!("waited for {description}: {error}"))
 }
 
-#[test]
-#[ignore = "run by other tests in a process of its own: takes all slots, and its child keeps a \
-            copy of one descriptor"]
-fn driven_holder() {
-    let taken = acquire_slots(&slots_of_parent(2), 2);
+/// Takes both slots, and starts a child that keeps a copy of the descriptor of the second one.
+fn hold_all_slots(directory: &Path) {
+    let slots = SlotPool::open(directory, 2).unwrap();
+    let taken = acquire_slots(&slots, 2);
     let copy = taken.locks[1].as_fd().try_clone_to_owned().unwrap();
     let mut child = Command::new("sleep")
         .arg("1000")
@@ -94,9 +84,13 @@ fn driven_holder() {
 
 #[test]
 fn the_death_of_a_holder_is_a_release() {
+    if let Some(directory) = std::env::var_os(DIRECTORY_VARIABLE) {
+        return hold_all_slots(Path::new(&directory));
+    }
+
     let folder = TempSlotDir::new();
     let slots = Arc::new(folder.slots(2));
-    let mut holder = folder.child("driven_holder");
+    let mut holder = folder.child("the_death_of_a_holder_is_a_release");
     let lines = BufReader::new(holder.stdout.as_mut().unwrap()).lines();
     let sleeper_pid = lines
         .map_while(Result::ok)
