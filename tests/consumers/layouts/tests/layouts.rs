@@ -3,7 +3,7 @@
 //! `rerun:` line rebuilds and runs the test.
 //!
 //! The layouts take turns with one build of the dependencies, so they are one test.
-//! `.ci/run installs` runs it with cargo's old layout of the build directory, and `.ci/run newest`
+//! `.ci/run builds` runs it with cargo's old layout of the build directory, and `.ci/run newest`
 //! with the new one.
 
 use std::fs;

@@ -1,5 +1,5 @@
 //! Each test of a faulty server passes if `peer` finds the bug, and each control passes if `peer`
-//! raises no alarm. `--nocapture` shows the findings. `.ci/run databases` installs the servers.
+//! raises no alarm. `--nocapture` shows the findings. `.ci/run bugs` installs the servers.
 
 mod etcd;
 mod mariadb;
@@ -20,7 +20,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 fn installed(program: impl Into<PathBuf>) -> PathBuf {
     let program = program.into();
     if !program.is_file() {
-        let why = format!("{} is not installed; .ci/run databases", program.display());
+        let why = format!("{} is not installed; .ci/run bugs", program.display());
         skip(why)
     }
     program
