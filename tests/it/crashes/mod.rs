@@ -1,1 +1,31 @@
 //! The verdict after a crash or another incident, and warnings.
+//!
+//! Two matrices take their expectations from the tables in `docs/src/crashes.md`: `incident_matrix`
+//! from "What fails and what warns", and `operation_matrix` from "What excuses a crash".
+
+mod answers;
+mod caveats;
+mod exceptions;
+mod excuses;
+mod expected_exits;
+mod explanations;
+mod final_status;
+mod formats;
+mod healthy;
+mod histories;
+mod incident_matrix;
+mod incident_table;
+mod links;
+mod lost_errors;
+mod operation_matrix;
+mod owners;
+mod plain_tests;
+mod received_errors;
+mod scopes;
+mod servers;
+mod statics;
+mod stop_order;
+mod strict;
+mod under_nemesis;
+mod unexpected_ends;
+mod unwinding;
