@@ -1,1 +1,4 @@
 //! The cause in a report, its evidence, and bundles.
+
+mod catalogue;
+mod causes;
