@@ -1,36 +1,46 @@
 //! Options of `#[peer_test]` that apply to all nodes of a test, and calls to all of them.
 
 use std::ffi::OsString;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::path::Path;
+use std::sync::OnceLock;
 
 use peer::prelude::*;
+use support::nodes::own_args;
 use support::outcomes::failed_summary;
-use support::*;
+use support::{DEADLINE, says, under_libtest};
+
+const PORT: u16 = 7000;
 
 /// The rank of this node, once the test has set it.
-static RANK: AtomicUsize = AtomicUsize::new(usize::MAX);
+static RANK: OnceLock<usize> = OnceLock::new();
 
-#[remote]
-fn join(rank: usize) {
-    RANK.store(rank, Ordering::Relaxed);
+/// What a node has received from the attribute of its test.
+#[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+struct Settings {
+    rank: Option<usize>,
+    args: Vec<OsString>,
+    mode: Option<String>,
 }
 
 #[remote]
-fn state() -> (usize, Vec<OsString>, String) {
-    (
-        RANK.load(Ordering::Relaxed),
-        peer::node::args(),
-        std::env::var("MODE").unwrap_or_default(),
-    )
+fn settings() -> Settings {
+    Settings {
+        rank: RANK.get().copied(),
+        args: peer::node::args(),
+        mode: std::env::var("MODE").ok(),
+    }
+}
+
+#[remote]
+fn set_rank(rank: usize) {
+    RANK.set(rank).unwrap();
 }
 
 async fn start_member(node: Peer, rank: usize) -> peer::Result {
     // This runs on the runtime of the test, so its timers work.
-    tokio::time::timeout(DEADLINE, node.call(join, (rank,))).await??;
+    tokio::time::timeout(DEADLINE, node.call(set_rank, (rank,))).await??;
     Ok(())
 }
-
-const PORT: u16 = 7000;
 
 #[peer_test(
     nodes = 3,
@@ -43,51 +53,41 @@ const PORT: u16 = 7000;
 async fn all_nodes_have_the_options_and_the_state_of_the_test_again_and_again(
     nodes: Nodes,
 ) -> peer::Result {
-    let state_of = |rank| {
-        (
-            rank,
-            vec!["--port".into(), "7000".into()],
-            "strict".to_owned(),
-        )
-    };
-    assert_eq!(nodes.call_all(state, ()).await?, [0, 1, 2].map(state_of));
+    let expected = [0, 1, 2].map(|rank| Settings {
+        rank: Some(rank),
+        args: vec!["--port".into(), "7000".into()],
+        mode: Some("strict".to_owned()),
+    });
+    assert_eq!(nodes.call_all(settings, ()).await?, expected);
+
     nodes[1].kill().await?;
     // With `continue` a killed node can still be stopped.
     nodes[1].stop().await?;
-    let states = nodes.try_call_all(state, ()).await;
-    assert_eq!(
-        [&states[0], &states[2]].map(|state| state.as_ref().unwrap()),
-        [&state_of(0), &state_of(2)]
-    );
-    assert!(states[1].as_ref().unwrap_err().is_noproc());
-    assert!(nodes.call_all(state, ()).await.unwrap_err().is_noproc());
+    let answers = nodes.try_call_all(settings, ()).await;
+    assert_eq!(answers[0].as_ref().unwrap(), &expected[0]);
+    assert!(answers[1].as_ref().unwrap_err().is_noproc());
+    assert_eq!(answers[2].as_ref().unwrap(), &expected[2]);
+    assert!(nodes.call_all(settings, ()).await.unwrap_err().is_noproc());
+
     nodes[1].restart().await?;
-    assert_eq!(nodes.call_all(state, ()).await?, [0, 1, 2].map(state_of));
+    assert_eq!(nodes.call_all(settings, ()).await?, expected);
     Ok(())
 }
 
 #[peer_test]
 async fn an_argument_is_a_text_a_path_or_what_displays() -> peer::Result {
-    let path = std::path::Path::new("/a b");
+    let path = Path::new("/a b");
     let peer = ct_peer!(["--port", PORT, path, String::from("x"), &PORT, 1.5]).await?;
     assert_eq!(
-        peer.call(state, ()).await?.1,
+        peer.call(own_args, ()).await?,
         ["--port", "7000", "/a b", "x", "7000", "1.5"]
     );
     Ok(())
 }
 
-async fn refuses(_: Peer, rank: usize) -> peer::Result {
-    if rank == 1 { Err("no quorum")? } else { Ok(()) }
-}
-
-#[peer_test(nodes = 2, each = refuses)]
-#[ignore = "fails; run by `a_member_that_does_not_start_fails_the_test`"]
-async fn driven_member(_nodes: Nodes) {}
-
-#[test]
+#[peer_test]
 fn a_member_that_does_not_start_fails_the_test() {
-    let summary = failed_summary(&mut driven!("driven_member"));
-    says(&summary["location"], &["tests/it/nodes.rs:"]);
+    let summary = failed_summary(&mut under_libtest!("second_member_does_not_start"));
+    says(&summary["location"], &["under_libtest/nodes/all_nodes.rs:"]);
     says(&summary["cause"], &["no quorum"]);
 }

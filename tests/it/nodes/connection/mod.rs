@@ -1,0 +1,8 @@
+//! The control connection: strangers on its port, garbage in it, its secrets, its loss, and
+//! heartbeats.
+
+mod garbage;
+mod heartbeat;
+mod lost;
+mod secrets;
+mod strangers;

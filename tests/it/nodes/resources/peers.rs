@@ -1,0 +1,115 @@
+//! Directories of peers: their working directories, and `priv_dir` in a node.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use peer::prelude::*;
+use support::nodes::{own_priv_dir, permissions, working_directory};
+use support::{CONNECTIONS, refused, says};
+
+#[remote]
+fn write_data(text: String) {
+    fs::write("data", text).unwrap();
+}
+
+#[remote]
+fn read_data() -> String {
+    fs::read_to_string("data").unwrap()
+}
+
+#[peer_test]
+async fn each_peer_works_in_its_own_directory_over_restarts() -> peer::Result {
+    for connection in CONNECTIONS {
+        let (one, other) = tokio::try_join!(
+            ct_peer!({ own_dir: true, connection: connection }),
+            ct_peer!({ own_dir: true, connection: connection }),
+        )?;
+        for peer in [&one, &other] {
+            let directory = peer::priv_dir()?.join(peer.name());
+            assert_eq!(peer.call(working_directory, ()).await?, directory);
+            assert_eq!(
+                peer.call(own_priv_dir, ()).await?.canonicalize()?,
+                directory
+            );
+            assert_eq!(permissions(&directory), 0o700);
+
+            let options = peer.options().to_string();
+            says(&options, &["own_dir: true"]);
+            assert!(!options.contains("current_dir"), "{options}");
+
+            peer.call(write_data, (peer.name().to_owned(),)).await?;
+        }
+
+        for peer in [&one, &other] {
+            peer.kill().await?;
+            peer.restart().await?;
+            assert_eq!(peer.call(read_data, ()).await?, peer.name());
+        }
+    }
+    Ok(())
+}
+
+#[peer_test]
+async fn a_program_has_one_too() -> peer::Result {
+    let options = StartOptions::new()
+        .program("sh")
+        .args(["-c", "pwd > part; mv part data; exec sleep 1000"])
+        .name(peer::random_name("a/b"))
+        .own_dir(true)
+        .ready(Ready::File("data"));
+    let program = peer::start_link(options).await?;
+
+    let directory = fs::read_link(format!("/proc/{}/cwd", program.os_pid().unwrap()))?;
+    // Characters that a file name cannot contain are escaped.
+    let file_name = program.name().replace('/', "%2F");
+    assert_eq!(directory, peer::priv_dir()?.join(file_name));
+
+    let printed = fs::read_to_string(directory.join("data"))?;
+    assert_eq!(printed.trim(), directory.to_str().unwrap());
+    Ok(())
+}
+
+#[peer_test]
+async fn it_is_one_or_the_other_directory() -> peer::Result {
+    let error = refused(ct_peer!({ own_dir: true, current_dir: "/" })).await;
+    assert!(error.is_bad_option(), "{error}");
+    says(&error, &["`current_dir: \"/\"`"]);
+    says(&error, &["remove either `own_dir` or `current_dir`"]);
+
+    let peer = ct_peer!({ own_dir: false, current_dir: "/" }).await?;
+    assert_eq!(peer.call(working_directory, ()).await?, Path::new("/"));
+    Ok(())
+}
+
+/// Starts a peer of this node, and returns its name and its directory.
+#[remote]
+async fn start_inner_peer() -> (String, PathBuf) {
+    let peer = peer::start_link(()).await.unwrap();
+    let directory = peer.call(own_priv_dir, ()).await.unwrap();
+    (peer.name().to_owned(), directory)
+}
+
+#[peer_test(nodes = 2)]
+async fn a_node_has_a_part_of_the_directory_of_its_test(nodes: Nodes) -> peer::Result {
+    for node in &nodes {
+        // The first node asks for its directory before the test asks for its own.
+        let directory = node.call(own_priv_dir, ()).await?.canonicalize()?;
+        assert_eq!(directory, peer::priv_dir()?.join(node.name()));
+        assert_eq!(permissions(&directory), 0o700);
+        assert_eq!(
+            node.call(working_directory, ()).await?,
+            std::env::current_dir()?
+        );
+
+        // A peer of the node gets a part of that directory, even if the restarted node has not
+        // asked for its own.
+        node.restart().await?;
+        let (inner_name, inner_directory) = node.call(start_inner_peer, ()).await?;
+        assert_eq!(inner_directory.canonicalize()?, directory.join(inner_name));
+        assert_eq!(
+            node.call(own_priv_dir, ()).await?.canonicalize()?,
+            directory
+        );
+    }
+    Ok(())
+}
