@@ -22,7 +22,6 @@ mod pages;
 mod pid_namespaces;
 mod postgres;
 mod redis;
-mod releases;
 mod reused_pids;
 mod sbin;
 mod schema;

@@ -3,45 +3,53 @@
 use std::os::unix::fs::symlink;
 use std::os::unix::process::ExitStatusExt;
 
-use super::*;
+use peer::prelude::*;
+use support::{
+    CONNECTIONS, DEADLINE, Folder, SHORT, gone, last_words, refused, says, through_shell,
+};
 
 #[peer_test]
-async fn a_node_gets_it_behind_a_prefix_that_stays() -> peer::Result {
+async fn a_node_that_dies_of_a_sent_signal_has_not_crashed() -> peer::Result {
+    let signals = [
+        Signal::Hup,
+        Signal::Int,
+        Signal::Quit,
+        Signal::Kill,
+        Signal::Usr1,
+        Signal::Usr2,
+        Signal::Term,
+    ];
     for connection in CONNECTIONS {
-        for signal in [
-            Signal::Hup,
-            Signal::Int,
-            Signal::Quit,
-            Signal::Kill,
-            Signal::Usr1,
-            Signal::Usr2,
-            Signal::Term,
-        ] {
+        for signal in signals {
             // With `PeerDown::Crash` a crash would fail this test.
             let peer = ct_peer!({ connection: connection, peer_down: PeerDown::Crash }).await?;
             peer.signal(signal)?;
+
             let Reason::Killed(number) = gone(&peer).await else {
                 panic!("{:?}", peer.state())
             };
-            assert_eq!(
-                peer.exit_status().and_then(|status| status.signal()),
-                Some(number)
-            );
+            assert_eq!(peer.exit_status().unwrap().signal(), Some(number));
             says(peer.state(), &[&signal.to_string()]);
-            says(
-                last_words(&peer).await,
-                &[&format!("[peer] `signal` sent {signal}")],
-            );
+            let note = format!("[peer] `signal` sent {signal}");
+            says(last_words(&peer).await, &[&note]);
             assert!(peer.signal(signal).unwrap_err().is_noproc());
         }
-        // The signal must reach the node, not the shell. The shell then exits with the status of
-        // the node.
-        let exec = through_shell(
-            r#""$@"; status=$?; echo "it ended" >&2; exit $status"#,
-            "sh".as_ref(),
-        );
-        let peer =
-            ct_peer!({ exec: exec, connection: connection, peer_down: PeerDown::Crash }).await?;
+    }
+    Ok(())
+}
+
+#[peer_test]
+async fn a_node_gets_it_behind_a_prefix_that_stays() -> peer::Result {
+    // The signal must reach the node, not the shell. The shell then exits with the status of the
+    // node.
+    let script = r#""$@"; status=$?; echo "it ended" >&2; exit $status"#;
+    for connection in CONNECTIONS {
+        let peer = ct_peer!({
+            exec: through_shell(script, "sh".as_ref()),
+            connection: connection,
+            peer_down: PeerDown::Crash,
+        })
+        .await?;
         peer.signal(Signal::Term)?;
         peer.wait_for_line("it ended").timeout(DEADLINE).await?;
     }
@@ -52,10 +60,11 @@ async fn a_node_gets_it_behind_a_prefix_that_stays() -> peer::Result {
 async fn a_program_that_obeys_has_not_crashed() -> peer::Result {
     for status in [0, 128 + 15] {
         let script = format!("trap 'exit {status}' TERM; echo up; while :; do :; done");
-        let program = StartOptions::new()
+        let options = StartOptions::new()
             .program(("sh", ["-c", &script]))
-            .ready(Ready::Line("up"));
-        let peer = peer::start_link(program.peer_down(PeerDown::Crash)).await?;
+            .ready(Ready::Line("up"))
+            .peer_down(PeerDown::Crash);
+        let peer = peer::start_link(options).await?;
         peer.signal(Signal::Term)?;
         assert_eq!(gone(&peer).await, Reason::Exited(status));
     }
@@ -69,15 +78,11 @@ async fn stop_can_send_one() -> peer::Result {
         let peer = ct_peer!({ connection: connection, shutdown: shutdown }).await?;
         peer.stop().await?;
         assert_eq!(peer.state(), PeerState::Down(Reason::Stopped));
-        assert_eq!(
-            peer.exit_status().and_then(|status| status.signal()),
-            Some(2)
-        );
+        assert_eq!(peer.exit_status().unwrap().signal(), Some(libc::SIGINT));
     }
-    let error = refused(peer::start(
-        StartOptions::new().shutdown(Shutdown::Signal(Signal::Int, SHORT)),
-    ))
-    .await;
+
+    let too_short = StartOptions::new().shutdown(Shutdown::Signal(Signal::Int, SHORT));
+    let error = refused(peer::start(too_short)).await;
     says(
         error,
         &["option `shutdown", "Signal(Int, 300ms)", "at least 1s"],
@@ -86,7 +91,7 @@ async fn stop_can_send_one() -> peer::Result {
 }
 
 /// Runs this executable as a node, behind a prefix that is called `ssh` but stays on this machine.
-fn behind_ssh(folder: &Folder) -> StartOptions {
+fn behind_fake_ssh(folder: &Folder) -> StartOptions {
     let ssh = folder.path("ssh");
     symlink("/usr/bin/env", &ssh).unwrap();
     StartOptions::new().exec((ssh, [std::env::current_exe().unwrap()]))
@@ -95,31 +100,24 @@ fn behind_ssh(folder: &Folder) -> StartOptions {
 #[peer_test]
 async fn options_without_effect_on_other_hosts_are_refused() -> peer::Result {
     let folder = Folder::new();
-    let options = behind_ssh(&folder);
-    let cases = [
-        (options.clone().env([("A", "b")]), "option `env"),
-        (options.clone().current_dir("/"), "option `current_dir"),
-        (options.clone().own_dir(true), "option `own_dir"),
-        (
-            options
-                .clone()
-                .shutdown(Shutdown::Signal(Signal::Int, DEADLINE)),
-            "option `shutdown",
-        ),
-    ];
-    for (options, option) in cases {
+    let options = behind_fake_ssh(&folder);
+    let by_signal = Shutdown::Signal(Signal::Int, DEADLINE);
+    for (option, options) in [
+        ("env", options.clone().env([("A", "b")])),
+        ("current_dir", options.clone().current_dir("/")),
+        ("own_dir", options.clone().own_dir(true)),
+        ("shutdown", options.clone().shutdown(by_signal)),
+    ] {
         let error = refused(peer::start(options)).await;
         assert!(error.is_bad_option(), "{error}");
-        says(
-            error,
-            &[option, "no effect if `ssh` starts the node", "help: "],
-        );
+        says(&error, &[&format!("option `{option}")]);
+        says(&error, &["no effect if `ssh` starts the node", "help: "]);
     }
+
     let peer = peer::start_link(options).await?;
-    for error in [
-        peer.pause().await.unwrap_err(),
-        peer.signal(Signal::Term).unwrap_err(),
-    ] {
+    let pause_error = peer.pause().await.unwrap_err();
+    let signal_error = peer.signal(Signal::Term).unwrap_err();
+    for error in [pause_error, signal_error] {
         assert!(error.is_bad_option(), "{error}");
         says(
             error,
