@@ -11,7 +11,7 @@ async fn a_println_from_another_file_gets_its_own_arguments() {
     assert_eq!(length, 2);
 }
 
-/// Nor do internal items take names that a user's code may have.
+/// The internal items of `peer` take no names that a user's code may have.
 mod names {
     use peer::prelude::*;
     use peer::scope;
@@ -29,6 +29,7 @@ mod names {
 
     #[peer_test(nodes = 1)]
     async fn an_extension_trait_keeps_its_methods(nodes: Nodes) {
-        assert_eq!([nodes[0].id(), scope().unwrap().id()], [7, 7]);
+        assert_eq!(nodes[0].id(), 7);
+        assert_eq!(scope().unwrap().id(), 7);
     }
 }
