@@ -66,9 +66,17 @@ mod network {
 }
 
 #[peer::init_per_suite]
+fn provide_fixtures() {
+    if std::env::var_os(support::fixtures::ALREADY_BUILT).is_none() {
+        build_fixtures();
+    }
+}
+
+/// Shared, so that it runs only once under nextest, too, and has a time limit of its own.
+#[peer::shared(timetrap = "30m")]
 fn build_fixtures() {
     support::fixtures::build();
 }
 
-// The limit includes the build of the fixtures. Each wait of a test has a shorter deadline.
-peer::main!(timetrap = "20m");
+// Many tests run other tests, whose limit is a minute.
+peer::main!(timetrap = "5m");

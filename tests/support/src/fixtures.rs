@@ -3,12 +3,11 @@
 //!
 //! After [`build`], `target/debug/fixtures` has a link to each of them.
 
-use std::fs::{self, File};
+use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use rustix::fs::{FlockOperation, flock};
 use serde_json::Value;
 
 use crate::paths::{profile_dir, root};
@@ -17,32 +16,16 @@ use crate::process::{command, run, without_harness};
 /// The examples that tests start.
 const EXAMPLES: [&str; 3] = ["daemon", "mydb", "place"];
 
-/// Makes [`build`] do nothing, for a process that cannot run cargo or whose parent has done so.
+/// Makes `tests/it` build nothing. It is for a process that cannot run cargo, or whose parent has
+/// built the fixtures.
 pub const ALREADY_BUILT: &str = "PEER_TEST_FIXTURES_BUILT";
 
-/// Builds all fixtures. Of the processes of a nextest run, only the first one does that.
+/// Builds all fixtures, and links to them.
 pub fn build() {
-    if std::env::var_os(ALREADY_BUILT).is_some() {
-        return;
-    }
-
     let links = links_folder();
     fs::create_dir_all(&links).unwrap();
-    let lock = File::create(links.join(".lock")).unwrap();
-    flock(&lock, FlockOperation::LockExclusive).unwrap();
-
-    let last_run_file = links.join(".nextest-run");
-    let last_run = fs::read_to_string(&last_run_file).ok();
-    let this_run = std::env::var("NEXTEST_RUN_ID").ok();
-    if this_run.is_some() && this_run == last_run {
-        return;
-    }
-
     for built in build_with_cargo() {
         replace_link(&links.join(built.target), &built.executable);
-    }
-    if let Some(this_run) = this_run {
-        fs::write(last_run_file, this_run).unwrap();
     }
 }
 
@@ -112,9 +95,6 @@ fn build_with_cargo() -> Vec<Built> {
     for target in fixture_targets() {
         let kind = target["kind"][0].as_str().unwrap();
         let name = target["name"].as_str().unwrap();
-        if name.starts_with("suite_") && std::env::var_os("SKIP_SUITES").is_some() {
-            continue;
-        }
         build.arg(format!("--{kind}={name}"));
         wanted.push(name.to_owned());
     }
@@ -123,10 +103,13 @@ fn build_with_cargo() -> Vec<Built> {
         wanted.push(example.to_owned());
     }
 
-    // Cargo shows its progress and its errors, as in the build that came before this one.
-    build.stderr(std::process::Stdio::inherit());
     let ran = run(&mut build);
-    assert_eq!(ran.code, Some(0), "cargo could not build the fixtures");
+    assert_eq!(
+        ran.code,
+        Some(0),
+        "cargo could not build the fixtures:\n{}",
+        ran.stderr
+    );
 
     let executables = ran.stdout.lines().filter_map(parse_executable);
     executables
