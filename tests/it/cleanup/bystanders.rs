@@ -2,12 +2,13 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
-use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use peer::prelude::*;
 use support::*;
+
+use super::printed_value;
 
 /// Starts a child that stays in the node's process group, and writes its pid to `pid_file`.
 #[remote]
@@ -77,10 +78,8 @@ async fn a_server_that_runs_a_job_with_the_environment_of_a_peer_survives() -> p
     peer.call(start_child, (folder.path("child"),)).await?;
     let child = fs::read_to_string(folder.path("child"))?.trim().parse()?;
     let tags = peer.call(tags, ()).await?;
-    let job = ask(format!(
-        "PEER_TAGS={tags} sh -c 'echo $$; exec sleep 1000 >&-' &"
-    ));
-    let job = job.parse()?;
+    let job_line = format!("PEER_TAGS={tags} sh -c 'echo $$; exec sleep 1000 >&-' &");
+    let job = ask(job_line).parse()?;
 
     peer.kill().await?;
     ended(child).await;
@@ -113,49 +112,16 @@ async fn a_daemon_without_an_environment_is_not_taken_for_a_foreign_server() -> 
     Ok(())
 }
 
-#[remote]
-fn temp_dir() -> PathBuf {
-    std::env::temp_dir()
-}
-
-/// A path beside the temp directory of a scope, whose name differs only in the last digit.
-fn look_alike(of_scope: &Path) -> PathBuf {
-    let mut path = of_scope.display().to_string();
-    let other_digit = if path.pop() == Some('0') { '1' } else { '0' };
-    path.push(other_digit);
-    path.into()
-}
-
-#[peer_test(nodes = 1, own_tmp)]
-#[ignore = "run by `the_keeper_removes_only_the_temp_directory_of_its_killed_origin`"]
-async fn driven_killed(nodes: Nodes) -> peer::Result {
-    let tmp = nodes[0].call(temp_dir, ()).await?;
-    let of_scope = tmp.parent().unwrap();
-    let of_user = look_alike(of_scope);
-    fs::create_dir(&of_user)?;
-    fs::write(of_user.join("thesis"), "")?;
-    symlink(&of_user, tmp.join("link"))?;
-
-    let keeper = parent(nodes[0].os_pid().unwrap()).unwrap();
-    println!("\nkeeper={keeper}\ndirectory={}", of_scope.display());
-    signal("KILL", std::process::id());
-    Ok(())
-}
-
 #[peer_test]
 async fn the_keeper_removes_only_the_temp_directory_of_its_killed_origin() -> peer::Result {
     // In a directory of its own, no other test removes what the origin has left.
     let base = Folder::new();
-    let ran = run(driven!("driven_killed").env("TMPDIR", base.path("")));
-    let printed = |prefix: &str| {
-        let value = ran.stdout.lines().find_map(|it| it.strip_prefix(prefix));
-        value.unwrap_or_else(|| panic!("{}", ran.text()))
-    };
-    ended(printed("keeper=").parse()?).await;
+    let ran = run(under_libtest!("kills_itself").env("TMPDIR", base.path("")));
+    ended(printed_value(&ran, "keeper").parse()?).await;
 
-    let of_scope = Path::new(printed("directory="));
-    let of_user = look_alike(of_scope);
-    assert!(!of_scope.exists());
-    assert!(of_user.join("thesis").exists());
+    let of_scope = printed_value(&ran, "directory");
+    assert!(!Path::new(&of_scope).exists());
+    let of_user = printed_value(&ran, "look-alike");
+    assert!(Path::new(&of_user).join("thesis").exists());
     Ok(fs::remove_dir_all(of_user)?)
 }

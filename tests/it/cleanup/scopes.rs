@@ -1,64 +1,89 @@
 //! Nothing survives a scope, whether its test passes, fails, panics, times out, loses a linked
 //! peer, or aborts.
 
-use std::io::Read;
-use std::thread;
-use std::time::Duration;
+use std::process::Command;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, JoinHandle, Thread};
 
 use peer::prelude::*;
 use support::*;
 
-use crate::connection::lost::{hold_line, hold_line_by_child};
+/// The number of processes that a subject with `start_all` has: three for each connection, and one
+/// more.
+const HOLDERS: usize = 2 * 3 + 1;
 
-/// Starts peers, which start children and peers of their own. Each of these processes holds a
-/// [`Lifeline`].
-async fn start_all() -> peer::Result {
-    let port = driver_port();
-    for connection in CONNECTIONS {
-        let peer = ct_peer!({ connection: connection }).await?;
-        peer.call(hold_line, (port,)).await?;
-        peer.call(hold_line_by_child, (port,)).await?;
-        peer.call(start_one, (port,)).await?;
+/// The time for which a test watches a process that must have ended already, or must not end.
+const MOMENT: Duration = Duration::from_millis(1);
+
+/// A command that runs a subject, and then `the_next_test` in the same process.
+fn with_next_test(subject: &str) -> Command {
+    let mut command = under_libtest!(subject);
+    command.arg(test_name(module_path!(), "the_next_test"));
+    command
+}
+
+fn run_in_background(mut subject: Command, lifeline: &Lifeline) -> JoinHandle<Ran> {
+    subject.env("PEER_TEST_PORT", lifeline.port().to_string());
+    thread::spawn(move || run(&mut subject))
+}
+
+#[track_caller]
+fn wait_for_end(running: JoinHandle<Ran>) -> Ran {
+    within("the end of the subject", move || running.join()).unwrap()
+}
+
+#[peer_test]
+fn nothing_survives_a_scope() {
+    for (subject, code) in [
+        ("scope_passes", 0),
+        ("scope_fails", 101),
+        ("scope_panics", 101),
+        ("scope_times_out", 101),
+        ("scope_loses_a_peer", 101),
+    ] {
+        let lifeline = Lifeline::new();
+        let running = run_in_background(with_next_test(subject), &lifeline);
+        let holders: Vec<Held> = (0..HOLDERS).map(|_| lifeline.held()).collect();
+
+        // The test has ended, but its process has not.
+        let next_test = lifeline.held();
+        for mut holder in holders {
+            let pid = holder.pid;
+            assert!(!holder.is_held(MOMENT), "{subject} has left {pid}");
+        }
+
+        drop(next_test);
+        let ran = wait_for_end(running);
+        assert_eq!(ran.code, Some(code), "{subject}: {}", ran.text());
+        ran.says(&["running 2 tests", "the_next_test ... ok"]);
     }
-    peer::start_link(()).await?.call(hold_line, (port,)).await?;
-    Ok(())
-}
-
-/// The number of processes that report: three for each connection, and one more.
-const REPORTS: usize = 2 * 3 + 1;
-
-#[remote]
-async fn start_one(port: u16) {
-    let peer = peer::start(()).await.unwrap();
-    peer.call(hold_line, (port,)).await.unwrap();
-    std::mem::forget(peer);
 }
 
 #[peer_test]
-#[ignore = "run by `nothing_survives_a_scope`"]
-async fn driven_pass() -> peer::Result {
-    start_all().await
+fn nothing_survives_an_origin_that_aborts() {
+    let lifeline = Lifeline::new();
+    let running = run_in_background(under_libtest!("origin_aborts"), &lifeline);
+    let holders: Vec<Held> = (0..HOLDERS).map(|_| lifeline.held()).collect();
+
+    for holder in holders {
+        holder.ended();
+    }
+    let ran = wait_for_end(running);
+    assert_ne!(ran.code, Some(0), "{}", ran.text());
 }
 
 #[peer_test]
-#[ignore = "run by `nothing_survives_a_scope`"]
-async fn driven_fail() -> peer::Result {
-    start_all().await?;
-    Err("no quorum")?
-}
+fn an_unlinked_peer_ends_with_its_origin() {
+    let lifeline = Lifeline::new();
+    let running = run_in_background(with_next_test("starts_an_unlinked_peer"), &lifeline);
+    let mut unlinked = lifeline.held();
+    let next_test = lifeline.held();
+    assert!(unlinked.is_held(MOMENT), "it ended with its test");
 
-#[peer_test]
-#[ignore = "run by `nothing_survives_a_scope`"]
-async fn driven_panic() {
-    start_all().await.unwrap();
-    panic!("no quorum");
-}
-
-#[peer_test(timetrap = "4s")]
-#[ignore = "run by `nothing_survives_a_scope`"]
-async fn driven_timetrap() -> peer::Result {
-    start_all().await?;
-    std::future::pending().await
+    drop(next_test);
+    unlinked.ended();
+    wait_for_end(running).passed();
 }
 
 #[remote]
@@ -67,115 +92,20 @@ fn halt_with(status: i32) {
 }
 
 #[peer_test]
-#[ignore = "run by `nothing_survives_a_scope`"]
-async fn driven_crash() -> peer::Result {
-    let crashing = ct_peer!({ peer_down: PeerDown::Crash }).await?;
-    start_all().await?;
-    crashing.cast(halt_with, (5,));
-    std::future::pending().await
-}
-
-#[peer_test]
-#[ignore = "run by `nothing_survives_a_scope`"]
-async fn driven_abort() {
-    start_all().await.unwrap();
-    std::process::abort();
-}
-
-/// Runs after another test, in the same process. Reports, and waits until the driving test has
-/// checked the others.
-#[peer_test]
-#[ignore = "run by `nothing_survives_a_scope`"]
-async fn driven_z_afterwards() {
-    report(driver_port(), std::process::id())
-        .read_to_end(&mut Vec::new())
-        .unwrap();
-}
-
-#[test]
-fn nothing_survives_a_scope() {
-    for (test, code) in [
-        ("pass", 0),
-        ("fail", 101),
-        ("panic", 101),
-        ("timetrap", 101),
-        ("crash", 101),
-    ] {
-        let lifeline = Lifeline::new();
-        let mut command = driven!(format!("driven_{test}"));
-        command
-            .arg("scope::survivors::driven_z_afterwards")
-            .env("PEER_TEST_PORT", lifeline.port().to_string());
-        let ran = thread::spawn(move || run(&mut command));
-        let held: Vec<Held> = (0..REPORTS).map(|_| lifeline.held()).collect();
-        // The test has ended, but its process has not.
-        let afterwards = lifeline.held();
-        for mut held in held {
-            assert!(
-                !held.is_held(Duration::from_millis(1)),
-                "after {test}, process {} is there still",
-                held.pid
-            );
-        }
-        drop(afterwards);
-        let ran = within("the tests", move || ran.join()).unwrap();
-        assert_eq!(ran.code, Some(code), "{test}: {}", ran.text());
-        ran.says(&["running 2 tests", "driven_z_afterwards ... ok"]);
-    }
-}
-
-#[test]
-fn nothing_survives_an_origin_that_aborts() {
-    let lifeline = Lifeline::new();
-    let mut command = driven!("driven_abort");
-    command.env("PEER_TEST_PORT", lifeline.port().to_string());
-    let ran = thread::spawn(move || run(&mut command));
-    let held: Vec<Held> = (0..REPORTS).map(|_| lifeline.held()).collect();
-    held.into_iter().for_each(Held::ended);
-    let ran = within("the test", move || ran.join()).unwrap();
-    assert_ne!(ran.code, Some(0), "{}", ran.text());
-}
-
-#[peer_test]
-#[ignore = "run by `an_unlinked_peer_ends_with_its_origin`"]
-async fn driven_unlinked() -> peer::Result {
-    peer::start(())
-        .await?
-        .call(hold_line, (driver_port(),))
-        .await?;
-    Ok(())
-}
-
-#[test]
-fn an_unlinked_peer_ends_with_its_origin() {
-    let lifeline = Lifeline::new();
-    let mut command = driven!("driven_unlinked");
-    command
-        .arg("scope::survivors::driven_z_afterwards")
-        .env("PEER_TEST_PORT", lifeline.port().to_string());
-    let ran = thread::spawn(move || run(&mut command));
-    let mut unlinked = lifeline.held();
-    let afterwards = lifeline.held();
-    assert!(
-        unlinked.is_held(Duration::from_millis(1)),
-        "it ended with its test"
-    );
-    drop(afterwards);
-    unlinked.ended();
-    within("the test", move || ran.join()).unwrap().passed();
-}
-
-#[peer_test]
 async fn only_a_linked_peer_that_goes_down_by_itself_takes_its_test_down() -> peer::Result {
-    let crash = || StartOptions::new().peer_down(PeerDown::Crash);
     for connection in CONNECTIONS {
-        let stopped = ct_peer!(crash().connection(connection)).await?;
+        let options = StartOptions::new()
+            .peer_down(PeerDown::Crash)
+            .connection(connection);
+        let stopped = ct_peer!(options.clone()).await?;
         stopped.stop().await?;
-        let unlinked = peer::start(crash().connection(connection)).await?;
+
+        let unlinked = peer::start(options.clone()).await?;
         unlinked.cast(halt_with, (5,));
         assert_eq!(unlinked.gone().await, Reason::Exited(5));
+
         // The end of the test stops this peer, which is no crash.
-        let linked = ct_peer!(crash().connection(connection)).await?;
+        let linked = ct_peer!(options).await?;
         assert_eq!(linked.state(), PeerState::Running);
     }
     Ok(())
@@ -183,23 +113,25 @@ async fn only_a_linked_peer_that_goes_down_by_itself_takes_its_test_down() -> pe
 
 #[peer_test]
 async fn a_thread_of_the_test_links_what_it_starts() -> peer::Result {
-    let start = || futures_block_on(peer::start_link(StartOptions::new().own_dir(true)));
+    let start = || block_without_tokio(peer::start_link(StartOptions::new().own_dir(true)));
     let peer = thread::spawn(start).join().unwrap()?;
-    assert_eq!(peer.priv_dir()?.starts_with(priv_dir()?), FOLLOWS_THREADS);
-    peer.stop().await?;
-    Ok(())
+
+    let belongs_to_test = peer.priv_dir()?.starts_with(priv_dir()?);
+    assert_eq!(belongs_to_test, FOLLOWS_THREADS);
+    Ok(peer.stop().await?)
 }
 
-/// Runs a future without tokio: this crate needs no runtime of its caller.
-fn futures_block_on<F: Future>(future: F) -> F::Output {
-    use std::task::{Context, Poll, Wake, Waker};
-    struct Unpark(thread::Thread);
+/// Runs a future on this thread. The futures of `peer` need no runtime of their caller.
+fn block_without_tokio<F: Future>(future: F) -> F::Output {
+    struct Unpark(Thread);
+
     impl Wake for Unpark {
-        fn wake(self: std::sync::Arc<Self>) {
+        fn wake(self: Arc<Self>) {
             self.0.unpark();
         }
     }
-    let waker = Waker::from(std::sync::Arc::new(Unpark(thread::current())));
+
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
     let mut future = std::pin::pin!(future);
     loop {
         match future.as_mut().poll(&mut Context::from_waker(&waker)) {

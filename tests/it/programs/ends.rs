@@ -1,16 +1,20 @@
 //! How a program ends: on its own, when it is stopped, and with its scope.
 
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
-use super::*;
+use peer::BootNotices;
+use peer::prelude::*;
+use support::programs::{patient, sh, sleeper, utf8};
+use support::*;
 
 /// Prints `bye` and exits on SIGTERM.
 const POLITE: &str = "trap 'echo bye; exit 0' TERM; echo up; while :; do :; done";
 /// Ignores SIGTERM.
 const STUBBORN: &str = "trap '' TERM; echo up; exec sleep 1000";
 
-fn up(script: &str) -> StartOptions {
-    patient(shell(script, []).ready(Ready::Line("up")))
+/// Options for a script that is ready when it prints `up`.
+fn ready_when_up(script: &str) -> StartOptions {
+    patient(sh(script, []).ready(Ready::Line("up")))
 }
 
 #[peer_test]
@@ -21,13 +25,12 @@ async fn a_program_gets_sigterm_and_time_to_exit() -> peer::Result {
         Shutdown::Graceful(Duration::from_secs(20)),
         Shutdown::HaltWithin(peer::UNLIMITED),
     ] {
-        let peer = peer::start_link(up(POLITE).shutdown(shutdown)).await?;
+        let peer = peer::start_link(ready_when_up(POLITE).shutdown(shutdown)).await?;
         peer.stop().await?;
+
         assert_eq!(peer.state(), PeerState::Down(Reason::Stopped));
-        assert_eq!(
-            last_words(&peer).await,
-            "up\n[peer] sent SIGTERM to stop it\nbye"
-        );
+        let console = last_words(&peer).await;
+        assert_eq!(console, "up\n[peer] sent SIGTERM to stop it\nbye");
         assert!(is_gone(peer.os_pid().unwrap()));
     }
     Ok(())
@@ -35,39 +38,32 @@ async fn a_program_gets_sigterm_and_time_to_exit() -> peer::Result {
 
 #[peer_test]
 async fn leaked_processes_are_killed_and_reported() -> peer::Result {
-    let peer = peer::start_link(up("trap 'exit 0' TERM; sleep 1000 & echo up; wait")).await?;
+    let script = "trap 'exit 0' TERM; sleep 1000 & echo up; wait";
+    let peer = peer::start_link(ready_when_up(script)).await?;
     peer.stop().await?;
-    let words = last_words(&peer).await;
-    let note = words
+
+    let console = last_words(&peer).await;
+    let note = console
         .lines()
         .find(|line| line.starts_with("[peer] ") && line.contains("`sleep 1000`"))
-        .ok_or(&*words)?;
-    assert!(
-        note.split(' ')
-            .find_map(|word| word.parse().ok())
-            .is_some_and(is_gone),
-        "{note}"
-    );
+        .ok_or(&*console)?;
+    let pid = note
+        .split(' ')
+        .find_map(|word| word.parse().ok())
+        .ok_or(note)?;
+    assert!(is_gone(pid), "{note}");
     Ok(())
 }
 
 #[peer_test]
 async fn a_program_that_ignores_sigterm_is_killed() -> peer::Result {
-    let limits = [
-        (Shutdown::Halt, 5),
-        (Shutdown::HaltWithin(Duration::from_secs(1)), 1),
-    ];
-    for (shutdown, limit) in limits {
-        let peer = peer::start_link(up(STUBBORN).shutdown(shutdown)).await?;
+    let one_second = Shutdown::HaltWithin(Duration::from_secs(1));
+    for (shutdown, limit) in [(Shutdown::Halt, "5s"), (one_second, "1s")] {
+        let peer = peer::start_link(ready_when_up(STUBBORN).shutdown(shutdown)).await?;
         peer.stop().await?;
-        let limit = Duration::from_secs(limit);
-        says(
-            last_words(&peer).await,
-            &[&format!(
-                "did not stop within {limit:?}{}",
-                wording::KILLED_BY_STOP
-            )],
-        );
+
+        let note = format!("did not stop within {limit}{}", wording::KILLED_BY_STOP);
+        says(last_words(&peer).await, &[&note]);
         assert!(is_gone(peer.os_pid().unwrap()));
     }
     Ok(())
@@ -75,13 +71,14 @@ async fn a_program_that_ignores_sigterm_is_killed() -> peer::Result {
 
 #[peer_test]
 async fn close_ends_its_input_and_does_not_wait() -> peer::Result {
-    let polite = ct_peer!({ program: "cat", input: Input::Fed, shutdown: Shutdown::Close }).await?;
-    let stubborn = peer::start_link(up(STUBBORN).shutdown(Shutdown::Close)).await?;
-    polite.stop().await?;
+    let cat = ct_peer!({ program: "cat", input: Input::Fed, shutdown: Shutdown::Close }).await?;
+    let stubborn = peer::start_link(ready_when_up(STUBBORN).shutdown(Shutdown::Close)).await?;
+    cat.stop().await?;
     stubborn.stop().await?;
+
     // `cat` ends when its input ends. The other program is killed after a time-out.
-    assert_eq!(gone(&polite).await, Reason::Stopped);
-    assert!(!last_words(&polite).await.contains(wording::KILLED_BY_STOP));
+    assert_eq!(gone(&cat).await, Reason::Stopped);
+    assert!(!last_words(&cat).await.contains(wording::KILLED_BY_STOP));
     assert_eq!(gone(&stubborn).await, Reason::Stopped);
     assert!(is_gone(stubborn.os_pid().unwrap()));
     Ok(())
@@ -89,14 +86,14 @@ async fn close_ends_its_input_and_does_not_wait() -> peer::Result {
 
 #[peer_test]
 async fn a_booting_program_is_killed() -> peer::Result {
-    let options = shell(STUBBORN, [])
+    let options = sh(STUBBORN, [])
         .ready(Ready::Line("never"))
         .wait_boot(WaitBoot::No);
     let peer = peer::start_link(options).await?;
     printed(&peer, "up").await;
     peer.stop().await?;
-    // A booting program is killed without a SIGTERM.
-    assert_eq!(last_words(&peer).await, "up");
+
+    assert_eq!(last_words(&peer).await, "up", "it gets no SIGTERM");
     assert!(is_gone(peer.os_pid().unwrap()));
     Ok(())
 }
@@ -107,14 +104,14 @@ async fn a_program_that_exits_by_itself_is_down_with_its_status() -> peer::Resul
         ("read -r line; exit 3", Reason::Exited(3)),
         ("read -r line; kill -15 $$", Reason::Killed(15)),
     ] {
-        let peer = peer::start_link(shell(script, []).input(Input::Fed)).await?;
+        let peer = peer::start_link(sh(script, []).input(Input::Fed)).await?;
         peer.input("go\n")?;
         assert_eq!(gone(&peer).await, reason);
         assert_eq!(peer.state(), PeerState::Down(reason));
         assert!(peer.stop().await.unwrap_err().is_noproc());
     }
-    let options = shell("exec sleep 1000", []).peer_down(PeerDown::Continue);
-    let peer = peer::start_link(options).await?;
+
+    let peer = peer::start_link(sleeper().peer_down(PeerDown::Continue)).await?;
     signal("KILL", peer.os_pid().unwrap());
     assert_eq!(gone(&peer).await, Reason::Killed(9));
     peer.stop().await?;
@@ -122,21 +119,9 @@ async fn a_program_that_exits_by_itself_is_down_with_its_status() -> peer::Resul
 }
 
 #[peer_test]
-#[ignore = "run by `with_crash_it_takes_the_test_down`"]
-async fn driven_crash() -> peer::Result {
-    let script = "echo out of memory; read -r line; exit 3";
-    let server = ct_peer!({
-        program: "sh", args: ["-c", script], ready: Ready::Line("memory"), input: Input::Fed, peer_down: PeerDown::Crash
-    })
-    .await?;
-    server.input("go\n")?;
-    std::future::pending().await
-}
-
-#[test]
 fn with_crash_it_takes_the_test_down() {
-    run(&mut driven!("driven_crash")).failed().says(&[
-        "driven_crash-",
+    run(&mut under_libtest!("program_exits")).failed().says(&[
+        "program_exits-",
         &Reason::Exited(3).to_string(),
         "sh -c",
         "program: \"sh\"",
@@ -145,121 +130,80 @@ fn with_crash_it_takes_the_test_down() {
     ]);
 }
 
-/// A program with a child. Both hold a [`Lifeline`].
-#[test]
-#[ignore = "run by other tests of this file"]
-fn driven_program() {
-    let port = std::env::var("PEER_TEST_PORT").unwrap().parse().unwrap();
-    hold_by_child(port);
-    hold(port);
-    loop {
-        std::thread::park();
+/// A test with two programs, each of which has a child. It ends when its input ends.
+struct RunningTest {
+    process: Child,
+    /// The connections of the programs and their children.
+    held: Vec<Held>,
+}
+
+impl RunningTest {
+    /// `verdict` is `pass` or `fail`.
+    fn start(verdict: &str) -> Self {
+        let lifeline = Lifeline::new();
+        let name = test_name(module_path!(), "starts_two_programs");
+        let process = Harness::Libtest
+            .subject_without_limit(&name)
+            .env("PEER_TEST_PORT", lifeline.port().to_string())
+            .env("PEER_TEST_VERDICT", verdict)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
+        let held = (0..4).map(|_| lifeline.held()).collect();
+        Self { process, held }
     }
 }
 
-fn program(port: u16) -> StartOptions {
-    StartOptions::new()
-        .name(peer::random_name("program"))
-        .program(std::env::current_exe().unwrap())
-        .args([
-            "--ignored",
-            "--exact",
-            "program::ends::driven_program",
-            "--nocapture",
-        ])
-        .env([("PEER_TEST_PORT", port.to_string())])
-}
-
-fn driver_port() -> u16 {
-    std::env::var("PEER_TEST_PORT").unwrap().parse().unwrap()
-}
-
-/// Starts one program that is ready, and one that is booting. Then the test passes, or fails if
-/// `PEER_TEST_FAILS` is set.
 #[peer_test]
-#[ignore = "run by `nothing_of_it_survives_its_scope` and `nothing_of_it_survives_its_origin`"]
-async fn driven_scope() -> peer::Result {
-    let running = peer::start_link(program(driver_port())).await?;
-    let booting = program(driver_port())
-        .ready(Ready::Line("never"))
-        .wait_boot(WaitBoot::No);
-    let booting = peer::start_link(booting).await?;
-    for peer in [running, booting] {
-        printed(&peer, "running 1 test").await;
+fn nothing_of_it_survives_its_scope() -> peer::Result {
+    for (verdict, code) in [("pass", 0), ("fail", 101)] {
+        let mut test = RunningTest::start(verdict);
+        drop(test.process.stdin.take());
+
+        assert_eq!(test.process.wait()?.code(), Some(code));
+        for held in test.held {
+            held.ended();
+        }
     }
-    // Waits until the driving test has seen all processes.
-    within("a line of input", || {
-        std::io::stdin().read_line(&mut String::new())
-    })
-    .unwrap();
-    assert!(std::env::var_os("PEER_TEST_FAILS").is_none(), "it fails");
     Ok(())
 }
 
-/// Runs the test above in its own process. Returns that process, and the connections of two
-/// programs and their children.
-fn held_by_a_scope(line: &Lifeline, change: impl FnOnce(&mut Command)) -> (Child, Vec<Held>) {
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args([
-        "--ignored",
-        "--exact",
-        "program::ends::driven_scope",
-        "--nocapture",
-    ]);
-    command
-        .env("PEER_TEST_PORT", line.port().to_string())
-        .env("PEER_DUMP_DIR", "");
-    command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null());
-    change(&mut command);
-    let test = command.spawn().unwrap();
-    let held = (0..4).map(|_| line.held()).collect();
-    (test, held)
-}
+#[peer_test]
+fn nothing_of_it_survives_its_origin() -> peer::Result {
+    let mut test = RunningTest::start("pass");
+    test.process.kill()?;
+    test.process.wait()?;
 
-#[test]
-fn nothing_of_it_survives_its_scope() {
-    for fails in [false, true] {
-        let line = Lifeline::new();
-        let (mut test, held) = held_by_a_scope(&line, |command| {
-            if fails {
-                command.env("PEER_TEST_FAILS", "1");
-            }
-        });
-        drop(test.stdin.take());
-        assert_eq!(
-            test.wait().unwrap().code(),
-            Some(if fails { 101 } else { 0 })
-        );
-        held.into_iter().for_each(Held::ended);
+    for held in test.held {
+        held.ended();
     }
-}
-
-#[test]
-fn nothing_of_it_survives_its_origin() {
-    let line = Lifeline::new();
-    let (mut test, held) = held_by_a_scope(&line, |_| {});
-    test.kill().unwrap();
-    test.wait().unwrap();
-    held.into_iter().for_each(Held::ended);
+    Ok(())
 }
 
 #[peer_test]
 async fn its_children_end_with_it() -> peer::Result {
-    let line = Lifeline::new();
-    for how in ["stop", "kill"] {
-        let peer = peer::start_link(program(line.port())).await?;
-        let held = [line.held(), line.held()];
-        match how {
-            "stop" => peer.stop().await?,
-            _ => {
-                signal("KILL", peer.os_pid().unwrap());
-                assert_eq!(gone(&peer).await, Reason::Killed(9));
-            }
+    let lifeline = Lifeline::new();
+    let subject = test_name(module_path!(), "program_with_a_child");
+    let options = StartOptions::new()
+        .program(Harness::Libtest.executable())
+        .args(Harness::Libtest.arguments(&subject))
+        .env_var("PEER_TEST_PORT", lifeline.port().to_string());
+
+    for is_killed in [false, true] {
+        let peer = ct_peer!(options.clone()).await?;
+        let child = lifeline.held();
+        let program = lifeline.held();
+
+        if is_killed {
+            signal("KILL", peer.os_pid().unwrap());
+            assert_eq!(gone(&peer).await, Reason::Killed(9));
+        } else {
+            peer.stop().await?;
         }
-        held.into_iter().for_each(Held::ended);
+        child.ended();
+        program.ended();
     }
     Ok(())
 }
@@ -267,33 +211,40 @@ async fn its_children_end_with_it() -> peer::Result {
 #[peer_test]
 async fn a_killed_peer_can_be_restarted() -> peer::Result {
     let folder = Folder::new();
-    let file = folder.path("pid");
+    let pid_file = folder.path("pid");
     let script = r#"echo "$$" > "$1.new"; mv "$1.new" "$1"; exec sleep 1000"#;
-    let options = shell(script, [file.to_str().unwrap()])
-        .ready(Ready::File(&file))
+    let options = sh(script, [utf8(&pid_file)])
+        .ready(Ready::File(&pid_file))
         .peer_down(PeerDown::Crash);
     let peer = peer::start_link(options).await?;
+
     for _ in 0..3 {
-        let before = peer.os_pid().unwrap();
+        let old_pid = peer.os_pid().unwrap();
         peer.kill().await?;
-        assert!(is_gone(before));
+        assert!(is_gone(old_pid));
+
         // The file that the killed program has written does not make the next one ready.
         peer.restart().await?;
-        assert_ne!(peer.os_pid().unwrap(), before);
+        let new_pid = peer.os_pid().unwrap();
+        assert_ne!(new_pid, old_pid);
         assert_eq!(
-            std::fs::read_to_string(&file)?.trim(),
-            peer.os_pid().unwrap().to_string()
+            std::fs::read_to_string(&pid_file)?.trim(),
+            new_pid.to_string()
         );
     }
-    let mut boots = peer::BootNotices::new();
-    let booting = shell("exec sleep 1000", [])
+    Ok(())
+}
+
+#[peer_test]
+async fn a_kill_fails_the_boot() -> peer::Result {
+    let mut boots = BootNotices::new();
+    let options = sleeper()
         .ready(Ready::Line("never"))
         .wait_boot(boots.tagged("server"));
-    peer::start_link(booting).await?.kill().await?;
+    peer::start_link(options).await?.kill().await?;
+
     let error = boots.recv().await?.outcome.unwrap_err();
-    assert!(
-        error.is_boot_failed() && error.down_reason() == Some(&Reason::Killed(9)),
-        "{error}"
-    );
+    assert!(error.is_boot_failed(), "{error}");
+    assert_eq!(error.down_reason(), Some(&Reason::Killed(9)), "{error}");
     Ok(())
 }

@@ -1,51 +1,55 @@
 //! Start options from a `std::process::Command`.
 
 use std::ffi::OsStr;
+use std::fs::{self, File};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use super::*;
+use peer::prelude::*;
+use support::programs::{sh, succeeds, utf8};
+use support::*;
 
-/// Asserts that the command writes the same into the file `$OUT` as a peer and by itself.
-async fn does_the_same(command: &mut Command) -> peer::Result<Vec<u8>> {
-    let out = peer::priv_dir()?.join("out");
-    assert!(command.env("OUT", &out).status()?.success());
-    let expected = std::fs::read(&out)?;
-    std::fs::remove_file(&out)?;
+use super::unreachable_host;
+
+/// Asserts that the command writes the same bytes into the file `$OUT` as a peer and by itself.
+/// Returns these bytes.
+async fn same_output_as_peer(command: &mut Command) -> peer::Result<Vec<u8>> {
+    let file = priv_dir()?.join("out");
+    let status = command.env("OUT", &file).status()?;
+    assert!(status.success());
+    let by_itself = fs::read(&file)?;
+    fs::remove_file(&file)?;
+
+    succeeds(&peer::start_link(command).await?).await;
+    let as_peer = fs::read(&file)?;
     assert_eq!(
-        gone(&peer::start_link(command).await?).await,
-        Reason::Exited(0)
+        as_peer.escape_ascii().to_string(),
+        by_itself.escape_ascii().to_string()
     );
-    assert_eq!(
-        std::fs::read(&out)?.escape_ascii().to_string(),
-        expected.escape_ascii().to_string()
-    );
-    Ok(expected)
+    Ok(by_itself)
 }
 
 #[peer_test]
 async fn a_peer_gets_what_the_command_gets() -> peer::Result {
-    let (folder, odd) = (
-        Folder::new(),
-        OsStr::from_bytes(b"\xff \"\n    clear: true,\n"),
-    );
+    // This is not UTF-8, and looks like a part of the `Debug` output of a `Command`.
+    let odd = OsStr::from_bytes(b"\xff \"\n    clear: true,\n");
+    let folder = Folder::new();
     let directory = folder.path("").join(odd);
-    std::fs::create_dir(&directory)?;
+    fs::create_dir(&directory)?;
     let script = "#!/bin/sh\nprintf '%s|' \"$@\" \"$(pwd -P)\" \"$ODD\" \"${HOME-none}\" \
                   \"${CARGO-none}\" > \"$OUT\"";
     write_program(&directory.join("script"), script);
+
     let mut command = Command::new("./script");
     command
         .current_dir(&directory)
         .args([odd, "".as_ref()])
         .env("ODD", odd)
         .env_remove("HOME");
-    assert!(
-        does_the_same(&mut command)
-            .await?
-            .starts_with(odd.as_bytes())
-    );
+    let output = same_output_as_peer(&mut command).await?;
+    assert!(output.starts_with(odd.as_bytes()));
     Ok(())
 }
 
@@ -57,20 +61,17 @@ async fn env_clear_leaves_only_what_is_set_later() -> peer::Result {
         .env("LOST", "1")
         .env_clear()
         .env("KEPT", "1");
-    let variables = String::from_utf8(does_the_same(&mut command).await?)?;
-    assert!(
-        variables.contains("KEPT=1") && !variables.contains("PATH="),
-        "{variables}"
-    );
+    let variables = String::from_utf8(same_output_as_peer(&mut command).await?)?;
+    assert!(variables.contains("KEPT=1"), "{variables}");
+    assert!(!variables.contains("PATH="), "{variables}");
     says(
         StartOptions::from(&command),
         &["env_clear: true, env: [KEPT, OUT]"],
     );
-    let elsewhere = StartOptions::from(command).on(peer::Host::ssh("never-contacted.invalid"));
-    says(
-        refused(peer::start(elsewhere)).await,
-        &["`env_clear`", "only on this machine"],
-    );
+
+    let elsewhere = StartOptions::from(command).on(unreachable_host());
+    let error = refused(peer::start(elsewhere)).await;
+    says(error, &["`env_clear`", "only on this machine"]);
     Ok(())
 }
 
@@ -85,57 +86,39 @@ async fn a_piped_input_is_fed_and_output_reaches_the_console() -> peer::Result {
     let peer = ct_peer!(StartOptions::from(command).ready(Ready::Line("ready"))).await?;
     peer.input("hello\n")?;
     printed(&peer, "hello").await;
-    assert_eq!(
-        gone(&ct_peer!(Command::new("true")).await?).await,
-        Reason::Exited(0)
-    );
+
+    succeeds(&ct_peer!(Command::new("true")).await?).await;
     Ok(())
 }
 
 #[remote]
-fn own_input() -> std::path::PathBuf {
-    std::fs::read_link("/proc/self/fd/0").unwrap()
+fn own_input() -> PathBuf {
+    fs::read_link("/proc/self/fd/0").unwrap()
 }
 
 #[peer_test]
 async fn an_empty_input_is_dev_null() -> peer::Result {
     let mut command = Command::new("sh");
     command.args(["-c", "[ /dev/stdin -ef /dev/null ]"]);
-    assert_eq!(gone(&ct_peer!(&command).await?).await, Reason::Exited(0));
-    assert_eq!(
-        gone(&ct_peer!(command.stdin(Stdio::null())).await?).await,
-        Reason::Exited(0)
-    );
-    assert_eq!(
-        gone(&ct_peer!(command.stdin(Stdio::inherit())).await?).await,
-        Reason::Exited(0)
-    );
-    assert_eq!(
-        ct_peer!().await?.call(own_input, ()).await?.as_os_str(),
-        "/dev/null"
-    );
-    let file = peer::priv_dir()?.join("started");
-    let probe = (
-        "sh",
-        [
-            "-c",
-            r#"[ /dev/stdin -ef /dev/null ] && [ -e "$0" ]"#,
-            file.to_str().unwrap(),
-        ],
-    );
-    ct_peer!(
-        shell(r#": > "$1"; exec sleep 1000"#, [file.to_str().unwrap()]).ready(Ready::Probe(probe))
-    )
-    .await?;
+    succeeds(&ct_peer!(&command).await?).await;
+    succeeds(&ct_peer!(command.stdin(Stdio::null())).await?).await;
+    succeeds(&ct_peer!(command.stdin(Stdio::inherit())).await?).await;
+
+    let node = ct_peer!().await?;
+    assert_eq!(node.call(own_input, ()).await?.as_os_str(), "/dev/null");
+
+    let file = priv_dir()?.join("started");
+    let probe = r#"[ /dev/stdin -ef /dev/null ] && [ -e "$0" ]"#;
+    let probed = sh(r#": > "$1"; exec sleep 1000"#, [utf8(&file)])
+        .ready(Ready::Probe(("sh", ["-c", probe, utf8(&file)])));
+    ct_peer!(probed).await?;
     Ok(())
 }
 
 #[peer_test]
 async fn what_a_peer_cannot_have_is_refused_by_name() {
-    let (command, file) = (
-        || Command::new("true"),
-        || std::fs::File::open("/dev/null").unwrap(),
-    );
+    let command = || Command::new("true");
+    let file = || File::open("/dev/null").unwrap();
     let cases: [(StartOptions, &str); 5] = [
         (command().arg0("other").into(), "`arg0`"),
         (command().stdin(file()).into(), "as `stdin`"),
@@ -143,9 +126,10 @@ async fn what_a_peer_cannot_have_is_refused_by_name() {
         (command().stderr(file()).into(), "as `stderr`"),
         (command().arg("a\0b").into(), "a NUL byte"),
     ];
-    for (options, said) in cases {
+
+    for (options, setting) in cases {
         let error = refused(peer::start_link(options)).await;
         assert!(error.is_bad_option(), "{error}");
-        says(&error, &["the `Command` has", said]);
+        says(&error, &["the `Command` has", setting]);
     }
 }

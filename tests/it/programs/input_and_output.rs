@@ -1,6 +1,8 @@
-//! Calls, messages, input and output of programs that are not nodes.
+//! Calls, messages, arguments, input and output of programs that are not nodes.
 
-use super::*;
+use peer::prelude::*;
+use support::programs::{sh, sleeper};
+use support::*;
 
 #[remote]
 fn add(a: u64, b: u64) -> u64 {
@@ -9,23 +11,18 @@ fn add(a: u64, b: u64) -> u64 {
 
 #[peer_test]
 async fn calls_fail_at_once_and_messages_are_noted() -> peer::Result {
-    let booting = peer::start_link(
-        shell("exec sleep 1000", [])
-            .ready(Ready::Line("x"))
-            .wait_boot(WaitBoot::No),
-    )
-    .await?;
-    let running = peer::start_link(shell("exec sleep 1000", [])).await?;
-    let down = peer::start_link(shell("exec sleep 1000", [])).await?;
+    let never_ready = sleeper().ready(Ready::Line("x")).wait_boot(WaitBoot::No);
+    let booting = peer::start_link(never_ready).await?;
+    let running = peer::start_link(sleeper()).await?;
+    let down = peer::start_link(sleeper()).await?;
     down.stop().await?;
+
     for peer in [booting, running, down] {
-        let call = peer.call(add, (1, 2)).await.unwrap_err();
-        let apply = peer
-            .apply::<u64, _>(module_path!(), "add", (1, 2))
-            .await
-            .unwrap_err();
-        for error in [call, apply] {
-            assert!(error.is_undef() && !error.is_noconnection(), "{error}");
+        let call = peer.call(add, (1, 2)).await;
+        let apply = peer.apply::<u64, _>(module_path!(), "add", (1, 2)).await;
+        for error in [call.unwrap_err(), apply.unwrap_err()] {
+            assert!(error.is_undef(), "{error}");
+            assert!(!error.is_noconnection(), "{error}");
             assert_eq!(error.node(), Some(peer.node().as_str()));
             says(
                 &error,
@@ -36,17 +33,15 @@ async fn calls_fail_at_once_and_messages_are_noted() -> peer::Result {
                 ],
             );
         }
+
         peer.cast(add, (1, 2));
         peer.send("inbox", 1);
-        let noted = last_words(&peer).await;
-        says(
-            &noted,
-            &[
-                "[peer] cast to ",
-                "[peer] message to mailbox `inbox`",
-                "has no functions",
-            ],
-        );
+        let notes = [
+            "[peer] cast to ",
+            "[peer] message to mailbox `inbox`",
+            "has no functions",
+        ];
+        says(last_words(&peer).await, &notes);
     }
     Ok(())
 }
@@ -59,6 +54,7 @@ async fn input_arrives_unchanged_followed_by_its_end() -> peer::Result {
     peer.input("o\n")?;
     printed(&peer, "two").await;
     assert_eq!(peer.state(), PeerState::Running);
+
     peer.end_input()?;
     assert_eq!(gone(&peer).await, Reason::Exited(0));
     assert!(peer.input("more").unwrap_err().is_noconnection());
@@ -67,20 +63,24 @@ async fn input_arrives_unchanged_followed_by_its_end() -> peer::Result {
 
 #[peer_test]
 async fn input_is_written_whole_before_it_ends() -> peer::Result {
-    // More than a pipe holds, for a program that may read it late.
-    let peer =
-        peer::start_link(shell("read -r line; echo \"$line\"; exec wc -c", []).input(Input::Fed))
-            .await?;
+    const CHUNK: usize = 1 << 16;
+    const CHUNKS: usize = 64;
+
+    let script = r#"read -r line; echo "$line"; exec wc -c"#;
+    let peer = peer::start_link(sh(script, []).input(Input::Fed)).await?;
     peer.input("go\n")?;
     printed(&peer, "go").await;
-    for _ in 0..64 {
-        peer.input(vec![b'x'; 1 << 16])?;
+
+    // This is more than a pipe holds, and the program may read it late.
+    for _ in 0..CHUNKS {
+        peer.input(vec![b'x'; CHUNK])?;
     }
     peer.end_input()?;
     let error = peer.input("more").unwrap_err();
     assert!(error.is_noconnection(), "{error}");
+
     assert_eq!(gone(&peer).await, Reason::Exited(0));
-    assert_eq!(last_words(&peer).await, format!("go\n{}", 64 << 16));
+    assert_eq!(last_words(&peer).await, format!("go\n{}", CHUNKS * CHUNK));
     Ok(())
 }
 
@@ -91,6 +91,7 @@ async fn input_that_was_not_asked_for_is_the_end_of_the_file() -> peer::Result {
         assert!(error.is_bad_option(), "{error}");
         says(&error, &["Input::Fed"]);
     }
+
     assert_eq!(gone(&peer).await, Reason::Exited(0));
     peer.stop().await?;
     Ok(())
@@ -99,7 +100,7 @@ async fn input_that_was_not_asked_for_is_the_end_of_the_file() -> peer::Result {
 #[peer_test]
 async fn both_outputs_are_one_console_in_true_order_up_to_the_last_words() -> peer::Result {
     let script = "echo a; echo b >&2; (echo c); echo d >&2; printf e; kill -9 $$";
-    let peer = peer::start_link(shell(script, [])).await?;
+    let peer = peer::start_link(sh(script, [])).await?;
     assert_eq!(gone(&peer).await, Reason::Killed(9));
     assert_eq!(last_words(&peer).await, "a\nb\nc\nd\ne");
     Ok(())
@@ -116,21 +117,26 @@ async fn arguments_are_passed_as_they_are() -> peer::Result {
             args
         });
     let peer = ct_peer!(options).await?;
+
     assert_eq!(gone(&peer).await, Reason::Exited(0));
     assert_eq!(last_words(&peer).await, "<a b>\n<$HOME>\n<'>\n<>\n<last>");
     assert_eq!(
         peer.command_line(),
         ["printf", "<%s>\\n", "a b", "$HOME", "'", "", "last"]
     );
-    let shown = StartOptions::new()
-        .program("printenv")
-        .args(["MODE", "PATH"]);
-    let peer = ct_peer!(shown.env([("MODE", Some("test")), ("PATH", None)])).await?;
-    assert_eq!(
-        gone(&peer).await,
-        Reason::Exited(1),
-        "one of them is missing"
-    );
+    Ok(())
+}
+
+#[peer_test]
+async fn a_program_is_found_although_its_path_variable_is_removed() -> peer::Result {
+    let peer = ct_peer!({
+        program: "printenv",
+        args: ["MODE", "PATH"],
+        env: [("MODE", Some("test")), ("PATH", None)],
+    })
+    .await?;
+
+    assert_eq!(gone(&peer).await, Reason::Exited(1), "`PATH` is missing");
     assert_eq!(last_words(&peer).await, "test");
     Ok(())
 }

@@ -1,6 +1,7 @@
-//! Options that cannot be combined.
+//! Invalid options of programs, and options that cannot be combined.
 
-use super::*;
+use peer::prelude::*;
+use support::*;
 
 fn program() -> StartOptions {
     StartOptions::new().program("cat")
@@ -8,7 +9,8 @@ fn program() -> StartOptions {
 
 #[peer_test]
 async fn node_options_are_refused_for_programs() {
-    let cases: Vec<(StartOptions, [&str; 3])> = vec![
+    // Each error names the option, its value, and the problem or the remedy.
+    let cases = [
         (
             StartOptions::new().program(""),
             ["`program: ", "\"\"", "empty"],
@@ -86,67 +88,19 @@ async fn node_options_are_refused_for_programs() {
             ["`current_dir: ", "a\\0b", "NUL byte"],
         ),
     ];
-    for (options, said) in cases {
-        let text = options.to_string();
+
+    for (options, words) in cases {
+        let shown = options.to_string();
         for start in [
             peer::start(options.clone()),
             peer::start_link(options.clone()),
             ct_peer!(options),
         ] {
             let error = refused(start).await;
-            assert!(
-                error.is_bad_option() && !error.is_boot_failed() && error.node().is_none(),
-                "{text}: {error}"
-            );
-            says(&error, &said);
+            assert!(error.is_bad_option(), "{shown}: {error}");
+            assert!(!error.is_boot_failed(), "{shown}: {error}");
+            assert_eq!(error.node(), None, "{shown}: {error}");
+            says(&error, &words);
         }
     }
-}
-
-#[test]
-fn ready_is_shown_as_it_is_written() {
-    let shown = [
-        (Ready::default(), "Spawned"),
-        (Ready::Line(String::from("Ready")), "Line(\"Ready\")"),
-        (Ready::Tcp(7000), "Tcp(7000)"),
-        (Ready::TcpAt([10, 0, 0, 1], 7000), "TcpAt(10.0.0.1:7000)"),
-        (Ready::File("pid"), "File(\"pid\")"),
-        (Ready::Probe("ping"), "Probe(\"ping\")"),
-        (
-            Ready::Probe(("redis-cli", ["ping"])),
-            "Probe((\"redis-cli\", [\"ping\"]))",
-        ),
-    ];
-    for (ready, text) in shown {
-        assert_eq!(ready.to_string(), text);
-    }
-}
-
-/// Prints the signals that a process ignores, as bits.
-const IGNORED: &str = "grep SigIgn /proc/self/status; exec sleep 1000";
-
-#[peer_test]
-#[ignore = "run by `signals_that_the_origin_ignores_are_reset`"]
-async fn driven_signals() -> peer::Result {
-    let peer = peer::start_link(patient(shell(IGNORED, []).ready(Ready::Line("SigIgn")))).await?;
-    let words = last_words(&peer).await;
-    let ignored = u64::from_str_radix(words.trim_start_matches("SigIgn:\t"), 16).unwrap();
-    // The C library uses signals above 31 itself.
-    assert_eq!(ignored & 0x7fff_ffff, 0, "{words}");
-    Ok(())
-}
-
-#[peer_test]
-async fn signals_that_the_origin_ignores_are_reset() {
-    let mut origin = command("sh");
-    // nohup ignores SIGHUP, and every Rust program ignores SIGPIPE.
-    origin
-        .args(["-c", "trap '' HUP PIPE; exec \"$@\"", "sh"])
-        .arg(std::env::current_exe().unwrap());
-    run(origin.args([
-        "--ignored",
-        "--exact",
-        &test_name(module_path!(), "driven_signals"),
-    ]))
-    .passed();
 }

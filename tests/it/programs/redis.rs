@@ -1,77 +1,29 @@
-//! redis as a node: a real server, ready in three ways, and killed while a client writes.
+//! Redis as a program: a real server that is ready in three ways, and is killed while a client
+//! writes.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpListener};
+use std::sync::mpsc::{self, Sender};
 use std::thread;
 
 use peer::prelude::*;
 use support::installed::{installed, working_in};
+use support::programs::patient;
+use support::redis_program::{Client, redis, start_crashing};
 use support::*;
 
-use crate::patient;
-
-fn redis(folder: &Folder, port: u16) -> StartOptions {
-    StartOptions::new()
-        .name(ct_peer_name!())
-        .program(installed("redis-server", "redis-server"))
-        // redis acknowledges a write only after it is on the disk.
-        .args([
-            "--appendonly",
-            "yes",
-            "--appendfsync",
-            "always",
-            "--port",
-            &port.to_string(),
-            "--bind",
-            "127.0.0.1",
-        ])
-        .current_dir(folder.path(""))
-}
-
-/// A connection that sends one command at a time.
-struct Client(BufReader<TcpStream>);
-
-impl Client {
-    fn connect(port: u16) -> std::io::Result<Self> {
-        let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
-        stream.set_read_timeout(Some(DEADLINE))?;
-        stream.set_nodelay(true)?;
-        Ok(Self(BufReader::new(stream)))
-    }
-
-    /// Sends a command. Returns the first line of the reply.
-    fn ask(&mut self, command: &str) -> std::io::Result<String> {
-        self.0
-            .get_mut()
-            .write_all(format!("{command}\r\n").as_bytes())?;
-        self.line()
-    }
-
-    fn line(&mut self) -> std::io::Result<String> {
-        let mut line = String::new();
-        if self.0.read_line(&mut line)? == 0 {
-            return Err(std::io::ErrorKind::UnexpectedEof.into());
-        }
-        Ok(line.trim_end().to_owned())
-    }
-
-    fn get(&mut self, key: &str) -> std::io::Result<Option<String>> {
-        if self.ask(&format!("GET {key}"))? == "$-1" {
-            Ok(None)
-        } else {
-            self.line().map(Some)
-        }
-    }
+#[track_caller]
+fn assert_no_process_in(folder: &Folder) {
+    let left = working_in(&folder.path(""));
+    assert!(left.is_empty(), "{left:?}");
 }
 
 #[peer_test]
 async fn redis_is_ready_when_it_says_so_or_listens_or_answers() -> peer::Result {
     let folder = Folder::new();
-    let port = peer::free_port().unwrap();
-    let ping = format!(
-        "[ $({} -p {port} ping) = PONG ]",
-        installed("redis-cli", "redis-tools").display()
-    );
+    let port = free_port()?;
+    let redis_cli = installed("redis-cli", "redis-tools");
+    let ping = format!("[ $({} -p {port} ping) = PONG ]", redis_cli.display());
+
     for ready in [
         Ready::Line("Ready to accept"),
         Ready::Tcp(port),
@@ -79,98 +31,103 @@ async fn redis_is_ready_when_it_says_so_or_listens_or_answers() -> peer::Result 
     ] {
         let server = peer::start_link(redis(&folder, port).ready(ready.clone())).await?;
         let mut client = Client::connect(port).unwrap_or_else(|error| panic!("{ready}: {error}"));
-        // A server that listens may still be loading its data.
         let answer = client.ask("PING")?;
-        assert!(
-            answer == "+PONG" || ready == Ready::Tcp(port) && answer.starts_with("-LOADING"),
-            "{ready}: {answer}"
-        );
+        // A server that listens may still be loading its data.
+        let is_loading = ready == Ready::Tcp(port) && answer.starts_with("-LOADING");
+        if !is_loading {
+            assert_eq!(answer, "+PONG", "{ready}");
+        }
         assert!(!working_in(&folder.path("")).is_empty());
+
         server.stop().await?;
-        // It names the signal unless it is still loading its data.
+        // The name of the signal follows "Received", unless Redis is still loading its data.
         says(last_words(&server).await, &["Received ", "bye bye"]);
-        assert_eq!(working_in(&folder.path("")), <[String; 0]>::default());
+        assert_no_process_in(&folder);
         can_bind(port)?;
     }
     Ok(())
 }
 
 #[peer_test]
-async fn a_redis_that_cannot_start_says_why() {
+async fn a_redis_that_cannot_start_says_why() -> peer::Result {
     let folder = Folder::new();
-    let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let options =
-        redis(&folder, taken.local_addr().unwrap().port()).ready(Ready::Line("Ready to accept"));
+    let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+    let options = redis(&folder, taken.local_addr()?.port());
+
     let error = refused(peer::start_link(patient(options))).await;
     assert_eq!(error.down_reason(), Some(&Reason::Exited(1)), "{error}");
     assert!(error.is_boot_failed(), "{error}");
     says(&error, &["redis-server", "Address already in use"]);
+    Ok(())
+}
+
+/// Writes one key after the other, and sends each acknowledged one to `progress`. Returns the first
+/// key without an acknowledgement, which the server may have written, too.
+fn write_until_killed(mut client: Client, first_key: u32, progress: &Sender<u32>) -> u32 {
+    let mut key = first_key;
+    while let Ok(reply) = client.ask(&format!("SET key{key} value{key}")) {
+        assert_eq!(reply, "+OK");
+        // The receiver is gone if the test has failed.
+        let _ = progress.send(key);
+        key += 1;
+    }
+    key
 }
 
 #[peer_test]
 async fn acknowledged_redis_writes_survive_a_kill() -> peer::Result {
+    const WRITES_BEFORE_KILL: u32 = 300;
+
     let folder = Folder::new();
-    let port = peer::free_port().unwrap();
-    let server =
-        peer::start_link(redis(&folder, port).ready(Ready::Line("Ready to accept"))).await?;
+    let port = free_port()?;
+    let server = peer::start_link(redis(&folder, port)).await?;
     let mut acknowledged = 0;
+
     for round in 1..=3 {
-        let mut client = Client::connect(port)?;
-        let (progress, written) = std::sync::mpsc::channel();
-        let first = acknowledged;
-        let writer = thread::spawn(move || {
-            for key in first.. {
-                match client.ask(&format!("SET key{key} value{key}")) {
-                    Ok(reply) => assert_eq!(reply, "+OK"),
-                    // The server may have written this key without acknowledging it.
-                    Err(_) => return key,
-                }
-                // The result does not matter: after the kill, the test no longer counts.
-                let _ = progress.send(key);
-            }
-            unreachable!()
-        });
-        while written.recv_timeout(DEADLINE)? < first + 300 {}
-        match round {
-            1 => signal("KILL", server.os_pid().unwrap()),
-            _ => server.kill().await?,
+        let client = Client::connect(port)?;
+        let (progress, written) = mpsc::channel();
+        let first_key = acknowledged;
+        let writer = thread::spawn(move || write_until_killed(client, first_key, &progress));
+        while written.recv_timeout(DEADLINE)? < first_key + WRITES_BEFORE_KILL {}
+
+        if round == 1 {
+            signal("KILL", server.os_pid().unwrap());
+        } else {
+            server.kill().await?;
         }
         assert_eq!(gone(&server).await, Reason::Killed(9));
-        assert_eq!(working_in(&folder.path("")), <[String; 0]>::default());
+        assert_no_process_in(&folder);
         acknowledged = writer.join().unwrap();
-        assert!(acknowledged > first + 300);
+        assert!(acknowledged > first_key + WRITES_BEFORE_KILL);
+
         server.restart().await?;
         let mut client = Client::connect(port)?;
         for key in 0..acknowledged {
             let found = client.get(&format!("key{key}"))?;
-            assert_eq!(
-                found,
-                Some(format!("value{key}")),
-                "round {round}, of {acknowledged}"
-            );
+            let expected = Some(format!("value{key}"));
+            assert_eq!(found, expected, "round {round}, of {acknowledged} keys");
         }
     }
-    server.stop().await?;
-    Ok(())
+    Ok(server.stop().await?)
 }
 
 #[peer_test]
 async fn a_paused_redis_does_not_answer_and_loses_nothing() -> peer::Result {
     let folder = Folder::new();
-    let port = peer::free_port().unwrap();
-    let server =
-        peer::start_link(redis(&folder, port).ready(Ready::Line("Ready to accept"))).await?;
+    let port = free_port()?;
+    let server = peer::start_link(redis(&folder, port)).await?;
     let mut client = Client::connect(port)?;
     assert_eq!(client.ask("SET key value")?, "+OK");
+
     server.pause().await?;
-    client.0.get_ref().set_read_timeout(Some(SHORT))?;
+    client.set_timeout(SHORT)?;
     assert!(client.ask("GET key").is_err());
-    client.0.get_ref().set_read_timeout(Some(DEADLINE))?;
+
+    client.set_timeout(DEADLINE)?;
     server.resume().await?;
-    assert_eq!(
-        (client.line()?, client.line()?),
-        ("$5".to_owned(), "value".to_owned())
-    );
+    assert_eq!(client.read_line()?, "$5");
+    assert_eq!(client.read_line()?, "value");
+
     // A paused server stops like any other.
     server.pause().await?;
     server.stop().await?;
@@ -178,46 +135,20 @@ async fn a_paused_redis_does_not_answer_and_loses_nothing() -> peer::Result {
     Ok(())
 }
 
-/// redis handles its crash with `SA_NODEFER`, and computes a long report.
-async fn crashing(folder: &Folder) -> peer::Result<Peer> {
-    let port = peer::free_port()?;
-    let server = ct_peer!(
-        redis(folder, port)
-            .arg("--enable-debug-command")
-            .arg("yes")
-            .ready(Ready::Line("Ready to accept"))
-    )
-    .await?;
-    let mut client = Client::connect(port)?;
-    client.0.get_mut().write_all(b"DEBUG SEGFAULT\r\n")?;
-    server
-        .wait_for_line("BUG REPORT START")
-        .timeout(DEADLINE)
-        .await?;
-    Ok(server)
-}
-
 #[peer_test]
-#[ignore = "run by `a_server_that_is_still_reporting_its_crash_is_listed_as_down`"]
-async fn driven_ends_during_a_crash() -> peer::Result {
-    crashing(&Folder::new()).await.map(drop)
-}
-
-#[peer_test]
-async fn a_server_that_is_still_reporting_its_crash_is_listed_as_down() {
+fn a_server_that_is_still_reporting_its_crash_is_listed_as_down() {
     installed("redis-server", "redis-server");
-    let ran = run(&mut driven!("driven_ends_during_a_crash")).failed();
-    ran.says(&[&format!(": {}", peer::PeerState::Down(Reason::Killed(11)))]);
+    let ran = run(&mut under_main!("ends_during_a_crash")).failed();
+    ran.says(&[&format!(": {}", PeerState::Down(Reason::Killed(11)))]);
 }
 
 #[peer_test]
 async fn a_kill_does_not_hide_a_crash_that_redis_is_still_reporting() -> peer::Result {
     let folder = Folder::new();
-    let server = crashing(&folder).await?;
-    assert_eq!(
-        server.kill().await.unwrap_err().down_reason(),
-        Some(&Reason::Killed(11))
-    );
+    let server = start_crashing(&folder).await?;
+
+    let error = server.kill().await.unwrap_err();
+    assert_eq!(error.down_reason(), Some(&Reason::Killed(11)));
     assert_eq!(server.gone().await, Reason::Killed(11));
     Ok(())
 }

@@ -3,101 +3,80 @@
 use std::process::Command;
 
 use peer::prelude::*;
+use support::programs::{sh, utf8};
+use support::{says, under_libtest};
 
-use super::shell;
-
-#[test]
+#[peer_test]
 fn a_plain_test_gets_exactly_the_standard_output() {
-    let run = peer::run(
-        Command::new("sh").args(["-c", r"printf 'a\r\nb'; echo noise >&2; printf '\377'"]),
-    );
-    assert_eq!(peer::block_on(run).unwrap(), "a\r\nb\u{fffd}");
+    support::run(&mut under_libtest!("plain_test_runs_a_tool")).passed();
 }
 
 #[peer_test]
 async fn a_task_gets_all_of_a_long_output() -> peer::Result {
-    let output =
-        tokio::spawn(async { peer::run(Command::new("printf").args(["a%05000000d", "1"])).await })
-            .await??;
-    assert_eq!(
-        (output.len(), output.replace('0', "").as_str()),
-        (5_000_001, "a1")
-    );
+    let task =
+        tokio::spawn(async { peer::run(Command::new("printf").args(["a%05000000d", "1"])).await });
+    let output = task.await??;
+
+    assert_eq!(output.len(), 5_000_001);
+    assert_eq!(output.replace('0', ""), "a1");
     Ok(())
 }
 
 #[peer_test(strict)]
 async fn a_handled_failure_has_the_status_and_the_output_and_leaves_no_warning() {
-    let error = peer::run(Command::new("/bin/sh").args(["-c", "echo no such table >&2; exit 3"]))
-        .await
-        .unwrap_err();
+    let mut command = Command::new("/bin/sh");
+    command.args(["-c", "echo no such table >&2; exit 3"]);
+    let error = peer::run(command).await.unwrap_err();
     assert_eq!(error.down_reason(), Some(&Reason::Exited(3)));
-    assert!(
-        error.node().unwrap().starts_with("sh-") && error.to_string().contains("| no such table"),
-        "{error}"
-    );
-    let named = peer::run(shell("exit 1", [])).await.unwrap_err();
+    assert!(error.node().unwrap().starts_with("sh-"), "{error}");
+    says(&error, &["| no such table"]);
+
+    let named = peer::run(sh("exit 1", [])).await.unwrap_err();
     assert!(named.node().unwrap().starts_with("program-"), "{named}");
 }
 
 #[peer_test]
-#[ignore = "another test runs it"]
-async fn driven_crash() {
-    peer::run(shell(&support::variable("PEER_TEST_END"), []))
-        .await
-        .unwrap_err();
-}
-
-#[test]
 fn a_handled_crash_warns() {
     let panic = r#"printf "thread 'main' panicked at src/main.rs:1:1:\nboom\n" >&2; exit 101"#;
-    for (end, shown) in [
+    for (script, warning) in [
         ("ulimit -c 0; kill -ABRT $$", "SIGABRT"),
         ("kill -9 $$", "SIGKILL"),
         (panic, "boom"),
     ] {
-        let mut test = driven!("driven_crash");
-        support::run(test.env("PEER_TEST_END", end))
-            .passed()
-            .says(&[shown]);
-        support::run(test.env("PEER_STRICT", "1")).failed();
+        let mut subject = under_libtest!("handles_a_crash");
+        subject.env("PEER_TEST_SCRIPT", script);
+        support::run(&mut subject).passed().says(&[warning]);
+        support::run(subject.env("PEER_STRICT", "1")).failed();
     }
 }
 
 #[peer_test(strict)]
 async fn a_dropped_run_kills_its_tool() -> peer::Result {
-    let file = peer::priv_dir()?.join("pid");
-    let pid = || {
-        std::fs::read_to_string(&file)
-            .ok()
-            .filter(|pid| pid.ends_with('\n'))
+    let pid_file = priv_dir()?.join("pid");
+    let tool = sh("echo $$ >$1; exec sleep 1000", [utf8(&pid_file)]);
+    let read_pid = async || {
+        let content = std::fs::read_to_string(&pid_file).ok()?;
+        content.strip_suffix('\n').map(str::to_owned)
     };
     let pid = tokio::select! {
-        ended = peer::run(shell("echo $$ >$1; exec sleep 1000", [file.to_str().unwrap()])) => panic!("{ended:?}"),
-        pid = eventually(peer::UNLIMITED, async || pid()) => pid?,
+        ended = peer::run(tool) => panic!("{ended:?}"),
+        pid = eventually(peer::UNLIMITED, read_pid) => pid?,
     };
-    eventually(peer::UNLIMITED, async || {
-        peer::run(shell("! kill -0 $1", [pid.trim()])).await
-    })
-    .await?;
+
+    let has_ended = async || peer::run(sh("! kill -0 $1", [&pid])).await;
+    eventually(peer::UNLIMITED, has_ended).await?;
     Ok(())
 }
 
 #[peer_test]
 async fn options_that_cannot_apply_are_refused_by_name() {
-    let (ready, fed) = (
-        shell("", []).ready(Ready::Line("up")),
-        shell("", []).input(Input::Fed),
-    );
     for (options, name) in [
         (StartOptions::new(), "`program`"),
-        (ready, "`ready"),
-        (fed, "`input"),
+        (sh("", []).ready(Ready::Line("up")), "`ready"),
+        (sh("", []).input(Input::Fed), "`input"),
     ] {
         let error = peer::run(options).await.unwrap_err();
-        assert!(
-            error.is_bad_option() && error.to_string().contains(name),
-            "{error}"
-        );
+        assert!(error.is_bad_option(), "{error}");
+        says(&error, &[name]);
     }
 }

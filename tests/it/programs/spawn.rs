@@ -2,49 +2,50 @@
 
 use std::fs::{self, File};
 
-use rustix::fs::Mode;
-
-use super::*;
+use peer::prelude::*;
+use support::installed::installed;
+use support::*;
 
 #[peer_test]
-#[ignore = "run by `a_peer_has_the_umask_of_its_start`"]
-async fn driven_umask() -> peer::Result {
-    for mask in [0o022, 0o077, 0] {
-        rustix::process::umask(Mode::from_raw_mode(mask));
-        let peer = peer::start_link(shell("umask", [])).await?;
-        gone(&peer).await;
-        assert_eq!(last_words(&peer).await, format!("{mask:04o}"));
-    }
-    Ok(())
+fn a_peer_has_the_umask_of_its_start() {
+    run(&mut under_libtest!("changes_its_umask")).passed();
 }
 
-#[test]
-fn a_peer_has_the_umask_of_its_start() {
-    run(&mut driven!("driven_umask")).passed();
+#[peer_test]
+fn signals_that_the_origin_ignores_are_reset() {
+    let subject = test_name(module_path!(), "peer_ignores_no_signal");
+    let mut origin = command("sh");
+    // nohup ignores SIGHUP, and every Rust program ignores SIGPIPE.
+    origin
+        .args(["-c", "trap '' HUP PIPE; exec \"$@\"", "sh"])
+        .arg(Harness::Libtest.executable())
+        .args(Harness::Libtest.arguments(&subject));
+    run(&mut origin).passed();
 }
 
 #[peer_test]
 async fn a_program_that_is_open_for_writing_starts_when_it_is_closed() {
     let folder = Folder::new();
     let program = folder.path("mydb");
-    copy_program(&which("sh"), &program);
-    let (open, start) = (
-        || File::options().append(true).open(&program),
-        || ct_peer!({ program: &program, args: ["-c", ""] }),
-    );
-    let writer = open().unwrap();
+    copy_program(&installed("sh", "dash"), &program);
+    let open_for_writing = || File::options().append(true).open(&program);
+    let start = || ct_peer!({ program: &program, args: ["-c", ""] });
+
+    let writer = open_for_writing().unwrap();
     let error = refused(start()).await;
     says(
         &error,
         &["Text file busy", "close the file before you start it"],
     );
     drop(writer);
-    // On a busy machine, the retries may end before the file is closed.
+
+    // On a busy machine, the retries of a start may end before the file is closed.
     until("a start that waited for the file", async || {
-        let (Ok(writer), mut start) = (open(), start()) else {
+        let Ok(writer) = open_for_writing() else {
             return false;
         };
-        let has_waited = tokio::time::timeout(SOON, &mut start).await.is_err();
+        let mut start = start();
+        let has_waited = tokio::time::timeout(SHORT, &mut start).await.is_err();
         drop(writer);
         has_waited && start.await.is_ok()
     })
@@ -54,50 +55,44 @@ async fn a_program_that_is_open_for_writing_starts_when_it_is_closed() {
 #[peer_test]
 async fn each_hint_fits_its_error() -> peer::Result {
     let folder = Folder::new();
-    let at = |name| StartOptions::new().program(folder.path(name));
     write_program(&folder.path("python"), "#! /nowhere/python -u\n");
     write_program(&folder.path("windows"), "#!/bin/sh\r\n");
+    let not_executable = folder.path("plain");
+    fs::write(&not_executable, "")?;
     write_program(
         &folder.path("nested"),
-        &format!("#!{}\n", folder.path("plain").display()),
+        &format!("#!{}\n", not_executable.display()),
     );
-    fs::write(folder.path("plain"), "")?;
     std::os::unix::fs::symlink("loop", folder.path("loop"))?;
-    for (options, hint) in [
+
+    let in_folder = |name| StartOptions::new().program(folder.path(name));
+    let in_path = |name| StartOptions::new().program(name);
+    for (options, expected_hint) in [
         (
-            at("python"),
-            Some("the interpreter `/nowhere/python` in its `#!` line"),
+            in_folder("python"),
+            "the interpreter `/nowhere/python` in its `#!` line",
         ),
-        (at("windows"), Some("Windows line endings")),
-        (at("nested"), Some("and its interpreter")),
-        (at("plain"), Some("chmod +x")),
-        (at(""), Some("is a directory")),
-        (at("my server"), Some("install the program")),
-        (at("loop"), None),
-        (at(&"long".repeat(100)), None),
+        (in_folder("windows"), "Windows line endings"),
+        (in_folder("nested"), "and its interpreter"),
+        (in_folder("plain"), "chmod +x"),
+        (in_folder(""), "is a directory"),
+        (in_folder("my server"), "install the program"),
+        (in_path("sleep 1"), "put the arguments into `args`"),
+        (in_path("Cargo.toml"), "write `./Cargo.toml`"),
         (
-            StartOptions::new().program("sleep 1"),
-            Some("put the arguments into `args`"),
-        ),
-        (
-            StartOptions::new().program("Cargo.toml"),
-            Some("write `./Cargo.toml`"),
-        ),
-        (
-            StartOptions::new()
-                .program("sleep")
-                .env([("PATH", "/nowhere")]),
-            Some("a different `PATH`"),
+            in_path("sleep").env([("PATH", "/nowhere")]),
+            "a different `PATH`",
         ),
     ] {
         let error = refused(peer::start_link(options)).await.to_string();
-        let given = error.split_once("help: ").map(|(_, hint)| hint);
-        assert!(
-            given
-                .zip(hint)
-                .map_or(given == hint, |(given, hint)| given.contains(hint)),
-            "{error}"
-        );
+        let (_, hint) = error.split_once("help: ").expect(&error);
+        assert!(hint.contains(expected_hint), "{error}");
+    }
+
+    let too_long = "long".repeat(100);
+    for without_hint in [in_folder("loop"), in_folder(&too_long)] {
+        let error = refused(peer::start_link(without_hint)).await.to_string();
+        assert!(!error.contains("help: "), "{error}");
     }
     Ok(())
 }

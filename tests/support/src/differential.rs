@@ -1,35 +1,56 @@
-//! Healthy programs behave alike under `std::process::Command` and as peers, and only real crashes
-//! are reported.
-//!
-//! The program is `subject/main.rs`. Before a run of this target alone:
-//! `cargo build --example differential_subject`. With `DIFFERENTIAL_CLOCKS=1`, each peer has a
-//! clock of its own, without a fault.
-#![cfg(all(target_os = "linux", target_env = "gnu"))]
-#![allow(missing_docs, clippy::unwrap_used, reason = "tests")]
-
-mod alike;
-mod verdicts;
+//! Starts `tests/fixtures/programs/differential`, a program that performs the steps in its
+//! arguments and prints what it observes.
 
 use std::path::PathBuf;
 
 use peer::prelude::*;
 
-fn subject() -> PathBuf {
-    support::example("differential_subject")
+use crate::peers::gone;
+
+pub fn executable() -> PathBuf {
+    crate::fixtures::executable("differential_subject")
 }
 
 /// Options for a peer that waits for a line of input, and then performs these steps.
-fn performing(steps: &[impl AsRef<str>]) -> StartOptions {
-    let options = StartOptions::new()
-        .program(subject())
-        .args(["input"].into_iter().chain(steps.iter().map(AsRef::as_ref)));
-    let options = options.clock(std::env::var_os("DIFFERENTIAL_CLOCKS").is_some());
-    options
-        .input(peer::Input::Fed)
+pub fn performing(steps: &[impl AsRef<str>]) -> StartOptions {
+    let mut arguments = vec!["input"];
+    arguments.extend(steps.iter().map(AsRef::as_ref));
+    StartOptions::new()
+        .program(executable())
+        .args(arguments)
+        .clock(std::env::var_os("DIFFERENTIAL_CLOCKS").is_some())
+        .input(Input::Fed)
         .ready(Ready::Line("ready"))
         .name(peer::random_name("subject"))
 }
 
-fn status(peer: &Peer) -> String {
-    std::fs::read_to_string(format!("/proc/{}/status", peer.os_pid().unwrap())).unwrap_or_default()
+/// Starts an unlinked peer with the options of [`performing`], and asserts that it is traced.
+pub async fn start_traced(steps: &[impl AsRef<str>]) -> Peer {
+    let peer = peer::start(performing(steps)).await.unwrap();
+    assert!(is_traced(&peer), "{}", proc_status(&peer));
+    peer
+}
+
+/// Lets the peer perform its steps, and returns its output.
+pub async fn perform(peer: &Peer) -> Vec<String> {
+    peer.input("\n").unwrap();
+    let reason = gone(peer).await;
+
+    let lines: Vec<String> = peer
+        .output()
+        .iter()
+        .map(|line| line.text().to_owned())
+        .collect();
+    assert_eq!(reason, Reason::Exited(0), "{lines:#?}");
+    lines
+}
+
+/// The peer's file `/proc/PID/status`, or nothing if its process is gone.
+pub fn proc_status(peer: &Peer) -> String {
+    let pid = peer.os_pid().unwrap();
+    std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default()
+}
+
+pub fn is_traced(peer: &Peer) -> bool {
+    !proc_status(peer).contains("TracerPid:\t0")
 }

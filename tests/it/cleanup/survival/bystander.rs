@@ -1,75 +1,47 @@
-//! A process of the same user and the same executable, with a peer of its own. The cells must not
-//! touch it.
+//! A process of the same user and the same executable as the cells, with a peer of its own. The
+//! cells must not affect it.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::io::{self, BufRead, BufReader, Write};
+use std::process::{Child, ChildStdout, Stdio};
 
-use peer::prelude::*;
-use support::{DEADLINE, within, without_harness};
+use support::{Harness, test_name, within};
 
-#[remote]
-fn is_here() -> bool {
-    true
-}
-
-#[peer_test(timetrap = "off")]
-#[ignore = "run by the tests that start cells"]
-async fn driven_bystander() -> peer::Result {
-    let peer = ct_peer!().await?;
-    println!("\nready");
-    let mut line = String::new();
-    // The input also ends when the test that started this process has ended.
-    std::io::stdin().lock().read_line(&mut line)?;
-    assert!(peer.call(is_here, ()).timeout(DEADLINE).await?);
-    Ok(())
-}
-
-pub(crate) struct Bystander {
+pub(super) struct Bystander {
     process: Child,
     output: BufReader<ChildStdout>,
 }
 
 impl Bystander {
-    pub(crate) fn start() -> Self {
-        let mut command = Command::new(std::env::current_exe().unwrap());
-        command.args([
-            "--exact",
-            "--ignored",
-            "bystander::driven_bystander",
-            "--nocapture",
-            "--test-threads=1",
-        ]);
-        without_harness(&mut command)
+    pub(super) fn start() -> Self {
+        let mut process = Harness::Libtest
+            .subject_without_limit(&test_name(module_path!(), "bystander"))
             .stdin(Stdio::piped())
-            .stdout(Stdio::piped());
-        let mut process = command.spawn().unwrap();
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+
         let mut output = BufReader::new(process.stdout.take().unwrap());
-        let ready = move || {
-            (
-                output
-                    .by_ref()
-                    .lines()
-                    .any(|line| line.is_ok_and(|line| line == "ready")),
-                output,
-            )
-        };
-        let (ready, output) = within("the bystander", ready);
-        assert!(ready, "the bystander has no peer");
+        let output = within("the peer of the bystander", move || {
+            let is_ready = (&mut output).lines().any(|line| line.unwrap() == "ready");
+            assert!(is_ready, "the bystander has no peer");
+            output
+        });
         Self { process, output }
     }
 
     /// Checks that the process and its peer are alive, and ends both.
-    pub(crate) fn check(mut self) {
+    pub(super) fn assert_unharmed(mut self) {
         let mut stdin = self.process.stdin.take().unwrap();
         stdin.write_all(b"go on\n").unwrap();
-        let status = within("the bystander", move || {
-            // Reads the output to its end, so that the process never blocks on it.
-            let _ = self.output.lines().count();
+
+        let status = within("the end of the bystander", move || {
+            // The process could block if its output were not read.
+            io::copy(&mut self.output, &mut io::sink())?;
             self.process.wait()
         });
         assert!(
             status.unwrap().success(),
-            "the bystander or its peer was touched"
+            "a cell has harmed the bystander or its peer"
         );
     }
 }

@@ -1,205 +1,189 @@
-//! Checks that no process survives, however the origin ends, whatever its peers are doing, and
-//! whatever they started.
+//! No process survives, however the origin ends, whatever its peers are doing, and whatever they
+//! started.
 //!
-//! `cargo test --test survival` runs the table. `SURVIVAL_ROUNDS=1000` runs random cells instead,
-//! and `SURVIVAL_SEED` repeats them. `SURVIVAL_CELL` runs chosen cells, `SURVIVAL_ROUNDS` times. On
-//! a busy machine, lower the number of cells at once with `SURVIVAL_AT_ONCE`.
-#![allow(
-    missing_docs,
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "tests"
-)]
+//! Each storm runs many cells. It keeps the machine busy and has a fixed limit of two seconds, so
+//! it needs the machine alone.
+//!
+//! These variables change `nothing_survives_whatever_ends_the_origin`, which runs a fixed table:
+//!
+//! - `SURVIVAL_ROUNDS=1000` runs random cells instead, and `SURVIVAL_SEED` repeats them.
+//! - `SURVIVAL_CELL` runs chosen cells, `SURVIVAL_ROUNDS` times.
+//! - `SURVIVAL_AT_ONCE` lowers the number of concurrent cells, for a busy machine.
 
 mod bystander;
 mod cells;
-mod kin;
-mod origin;
+mod outcome;
 mod pool;
-mod tree;
-mod warden;
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::fmt::Display;
+use std::io::Write;
+use std::str::FromStr;
+
+use peer::prelude::*;
+use support::installed::installed_by;
+use support::survival::{Cell, Descendants, State, Way};
 
 use bystander::Bystander;
-use cells::{Cell, Kin, State, Way};
-use pool::{AT_ONCE, Found, run, say, summary};
+use outcome::{Outcome, summary};
+use pool::run_cells;
 
-/// Runs one test at a time: each keeps the machine busy, and the limit of two seconds is fixed.
-static TURN: Mutex<()> = Mutex::new(());
+/// The number of concurrent cells. Most cells wait most of the time, for time limits and shutdown
+/// policies of a second and more, so this is far above the number of processors. With more cells on
+/// two processors, they would exceed their two seconds.
+const AT_ONCE: usize = 16;
 
-/// Returns a variable that the parent of this process has set. Panics if it is not set.
-fn reported(name: &str) -> String {
-    asked(name).unwrap_or_else(|| panic!("{name} is not set: this is run by another test"))
-}
-
-fn asked(name: &str) -> Option<String> {
-    std::env::var(name).ok()
-}
-
-#[test]
+#[peer_test(exclusive, timetrap = "off")]
+#[ignore = "slow: a storm of more than 400 cells"]
 fn nothing_survives_whatever_ends_the_origin() {
-    let number = |name: &str| {
-        asked(name).map(|text| {
-            text.parse::<u64>()
-                .unwrap_or_else(|error| panic!("{name}: {error}"))
-        })
+    let rounds = number_in_variable("SURVIVAL_ROUNDS");
+    let at_once = number_in_variable("SURVIVAL_AT_ONCE").unwrap_or(AT_ONCE);
+
+    if let Ok(chosen) = std::env::var("SURVIVAL_CELL") {
+        let cells: Vec<&str> = chosen.split_whitespace().collect();
+        assert_nothing_survives(&cells.repeat(rounds.unwrap_or(1)), "chosen ones", at_once);
+    } else if let Some(rounds) = rounds {
+        let seed = number_in_variable("SURVIVAL_SEED").unwrap_or_else(rand::random);
+        show(&format!(
+            "survival: SURVIVAL_ROUNDS={rounds} SURVIVAL_SEED={seed} runs these cells again"
+        ));
+        assert_nothing_survives(
+            &cells::random(rounds, seed),
+            &format!("seed {seed}"),
+            at_once,
+        );
+    } else {
+        assert_nothing_survives(&cells::table(), "the table", at_once);
+    }
+}
+
+/// Fifty peers are booting, each with a daemon. The origin is killed when `count` of them have
+/// started their daemons.
+#[peer_test(exclusive, timetrap = "off")]
+#[ignore = "slow: a storm that starts fifty peers seven times"]
+fn nothing_survives_kill_9_while_fifty_peers_boot() {
+    let kill_after = |way: Way, count: usize| {
+        let title = format!("{way} while 50 boot, {count} of them there");
+        assert_nothing_survives(&[format!("fifty/{way}/{count}")], &title, 1);
     };
-    let rounds = number("SURVIVAL_ROUNDS").map(|rounds| usize::try_from(rounds).unwrap());
-    let (cells, which): (Vec<String>, String) = match (asked("SURVIVAL_CELL"), rounds) {
-        (Some(chosen), rounds) => {
-            let cells: Vec<&str> = chosen.split_whitespace().collect();
-            let cells = cells
-                .repeat(rounds.unwrap_or(1))
-                .into_iter()
-                .map(str::to_owned);
-            (cells.collect(), "chosen ones".to_owned())
+
+    for count in [50, 50, 30, 10, 1] {
+        kill_after(Way::Kill, count);
+    }
+    for count in [50, 20] {
+        kill_after(Way::KillCargo, count);
+    }
+}
+
+/// The origin is killed while it copies the stacks of its peers, which it has stopped for that.
+#[peer_test(exclusive, timetrap = "off")]
+#[ignore = "slow: a storm of 30 cells"]
+fn nothing_survives_kill_9_during_a_look_at_the_stacks() {
+    let delays_in_ms = (100..).step_by(13).take(30);
+    let cells: Vec<String> = delays_in_ms
+        .map(|ms| format!("looks/{}/{ms}", Way::Kill))
+        .collect();
+    assert_nothing_survives(&cells, "during a look at the stacks", AT_ONCE);
+}
+
+#[peer_test(exclusive, timetrap = "off")]
+#[ignore = "slow: a storm that starts nextest five times"]
+fn nothing_survives_the_end_of_nextest() {
+    installed_by("cargo-nextest", "cargo install --locked cargo-nextest");
+
+    let mut cells = cells::below_cargo(Way::KillNextest)
+        .map(|cell| cell.to_string())
+        .to_vec();
+    cells.push(format!("fifty/{}/50", Way::KillNextest));
+    assert_nothing_survives(&cells, "nextest killed", 1);
+}
+
+/// Without its keeper, the origin ends what is left of its peers. It searches all processes of the
+/// machine for that, which is slow, so few cells run at once.
+#[peer_test(exclusive, timetrap = "off")]
+#[ignore = "slow: a storm whose cells search all processes"]
+fn nothing_survives_the_keeper() {
+    let mut cells = Vec::new();
+    for state in [State::Idle, State::Sigstopped, State::ConsoleFull] {
+        for &descendants in Descendants::ALL {
+            let forks_faster_than_search =
+                matches!(descendants, Descendants::Forker | Descendants::Swarm);
+            if !forks_faster_than_search {
+                cells.push(Cell::new(Way::KillKeeper, state, descendants));
+            }
         }
-        (None, Some(rounds)) => {
-            let seed = number("SURVIVAL_SEED").unwrap_or_else(rand::random);
-            say(&format!(
-                "survival: SURVIVAL_ROUNDS={rounds} SURVIVAL_SEED={seed} runs these cells again"
-            ));
-            (
-                cells::random(rounds, seed)
-                    .iter()
-                    .map(ToString::to_string)
-                    .collect(),
-                format!("seed {seed}"),
-            )
+    }
+    assert_nothing_survives(&cells, "the keeper killed", 2);
+}
+
+/// The one documented limit. The peers still end; the descendants that survive are counted.
+#[peer_test(exclusive, timetrap = "off")]
+#[ignore = "slow: a storm whose cells wait for survivors"]
+fn origin_and_keeper_killed_in_the_same_instant() {
+    let mut cells = Vec::new();
+    for state in [State::Idle, State::Busy, State::Booting, State::Sigstopped] {
+        for &descendants in Descendants::ALL {
+            let cell = Cell {
+                tcp: matches!(state, State::Busy | State::Sigstopped),
+                ..Cell::new(Way::KillBoth, state, descendants)
+            };
+            // A swarm would survive like a forker, and slow down everything else.
+            if cell.makes_sense() && descendants != Descendants::Swarm {
+                cells.push(cell);
+            }
         }
-        (None, None) => (
-            cells::table().iter().map(ToString::to_string).collect(),
-            "the table".to_owned(),
-        ),
-    };
-    let at_once =
-        number("SURVIVAL_AT_ONCE").map_or(AT_ONCE, |number| usize::try_from(number).unwrap());
-    nothing_is_left_of(&cells, &which, at_once);
+    }
+    let outcomes = run_cells(&cells, AT_ONCE);
+
+    let mut survivors: BTreeMap<&str, usize> = BTreeMap::new();
+    for role in outcomes.iter().flat_map(Outcome::roles_of_survivors) {
+        *survivors.entry(role).or_default() += 1;
+    }
+    let summary = summary(&outcomes, "origin and keeper killed in the same instant");
+    show(&summary);
+    show(&format!("survival: what was left then: {survivors:?}"));
+
+    assert_all(&outcomes, &summary, |outcome| {
+        let mut roles = outcome.roles_of_survivors();
+        outcome.is_valid() && roles.all(|role| role != "origin" && role != "peer")
+    });
 }
 
 /// Runs the cells, and checks that a process that has nothing to do with them is not affected.
-fn nothing_is_left_of(cells: &[String], which: &str, at_once: usize) {
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+fn assert_nothing_survives(cells: &[impl Display], title: &str, at_once: usize) {
     let bystander = Bystander::start();
-    let found = run(cells, at_once);
-    bystander.check();
-    let summary = summary(&found, which);
-    say(&summary);
-    all(&found, &summary, Found::is_clean);
+    let outcomes = run_cells(cells, at_once);
+    bystander.assert_unharmed();
+
+    let summary = summary(&outcomes, title);
+    show(&summary);
+    assert_all(&outcomes, &summary, Outcome::is_clean);
 }
 
-fn all(found: &[Found], summary: &str, is_good: fn(&Found) -> bool) {
-    let failed: Vec<String> = found
+fn assert_all(outcomes: &[Outcome], summary: &str, is_good: fn(&Outcome) -> bool) {
+    let failed: Vec<String> = outcomes
         .iter()
-        .filter(|found| !is_good(found))
+        .filter(|outcome| !is_good(outcome))
         .map(ToString::to_string)
         .collect();
     assert!(
         failed.is_empty(),
         "{summary}\n{} of {} cells failed:\n{}",
         failed.len(),
-        found.len(),
+        outcomes.len(),
         failed.join("\n")
     );
 }
 
-/// Fifty peers are booting, each with a daemon. The origin is killed when `count` of them have
-/// started their daemons.
-#[test]
-fn nothing_survives_kill_9_while_fifty_peers_boot() {
-    for (way, counts) in [
-        (Way::Kill, &[50, 50, 30, 10, 1][..]),
-        (Way::KillCargo, &[50, 20]),
-    ] {
-        for count in counts {
-            let which = format!("{way} while 50 boot, {count} of them there");
-            nothing_is_left_of(&[format!("fifty/{way}/{count}")], &which, 1);
-        }
-    }
+fn number_in_variable<T: FromStr<Err: Display>>(name: &str) -> Option<T> {
+    let text = std::env::var(name).ok()?;
+    Some(
+        text.parse()
+            .unwrap_or_else(|error| panic!("{name}: {error}")),
+    )
 }
 
-/// The origin is killed while it copies the stacks of its peers, which it has stopped for that.
-#[test]
-fn nothing_survives_kill_9_during_a_look_at_the_stacks() {
-    let cells: Vec<String> = (0..30)
-        .map(|number| format!("looks/{}/{}", Way::Kill, 100 + 13 * number))
-        .collect();
-    nothing_is_left_of(&cells, "during a look at the stacks", AT_ONCE);
-}
-
-#[test]
-#[ignore = "run by tests/programs, where cargo-nextest is installed"]
-fn nothing_survives_the_end_of_nextest() {
-    let cells = cells::below(Way::KillNextest).map(|cell| cell.to_string());
-    let fifty = format!("fifty/{}/50", Way::KillNextest);
-    nothing_is_left_of(
-        &cells.chain([fifty]).collect::<Vec<_>>(),
-        "nextest killed",
-        1,
-    );
-}
-
-/// Without its keeper, the origin ends what is left of its peers. It searches all processes of the
-/// machine for that, which is slow, so few cells run at once. It misses processes that fork faster
-/// than that: they are left out.
-#[test]
-fn nothing_survives_the_keeper() {
-    let finds = |kin: &&Kin| !matches!(kin, Kin::Forker | Kin::Swarm);
-    let states = [State::Idle, State::Sigstopped, State::ConsoleFull];
-    let cells = states.iter().flat_map(|state| {
-        let cell = |kin| Cell {
-            way: Way::KillKeeper,
-            state: *state,
-            kin,
-            tcp: false,
-            linked: true,
-            after: None,
-        };
-        Kin::ALL
-            .iter()
-            .filter(finds)
-            .map(move |kin| cell(*kin).to_string())
-    });
-    nothing_is_left_of(&cells.collect::<Vec<_>>(), "the keeper killed", 2);
-}
-
-/// The one documented limit. The peers still end; the descendants that survive are counted.
-#[test]
-fn origin_and_keeper_killed_in_the_same_instant() {
-    let mut cells = Vec::new();
-    for (number, state) in [State::Idle, State::Busy, State::Booting, State::Sigstopped]
-        .into_iter()
-        .enumerate()
-    {
-        for kin in Kin::ALL {
-            let cell = Cell {
-                way: Way::KillBoth,
-                state,
-                kin: *kin,
-                tcp: number % 2 == 1,
-                linked: true,
-                after: None,
-            };
-            // A swarm would survive like a forker, and slow down everything else.
-            cells.extend((cell.makes_sense() && *kin != Kin::Swarm).then(|| cell.to_string()));
-        }
-    }
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    let found = run(&cells, AT_ONCE);
-    let mut left: BTreeMap<&str, usize> = BTreeMap::new();
-    for name in found.iter().flat_map(Found::left_names) {
-        *left.entry(name).or_default() += 1;
-    }
-    let summary = summary(&found, "origin and keeper killed in the same instant");
-    say(&format!(
-        "{summary}\nsurvival: what was left then: {left:?}"
-    ));
-    all(&found, &summary, |found| {
-        found.is_valid()
-            && found
-                .left_names()
-                .all(|name| !["origin", "peer"].contains(&name))
-    });
+/// Prints a line past a harness that captures the output of `println!`.
+fn show(text: &str) {
+    writeln!(std::io::stdout(), "{text}").unwrap();
 }

@@ -1,10 +1,12 @@
 //! A test fails for a program that is in its crash handler when the test ends, and for no healthy
 //! one.
 
+use std::thread;
+
 use peer::prelude::*;
 use support::*;
 
-use crate::performing;
+use crate::processes::marked_line;
 
 const SEGV: Reason = Reason::Killed(libc::SIGSEGV);
 const ABRT: Reason = Reason::Killed(libc::SIGABRT);
@@ -13,142 +15,92 @@ const ABRT: Reason = Reason::Killed(libc::SIGABRT);
 #[derive(Clone, Copy, Debug)]
 enum Watch {
     Traced,
-    /// As a program in another language is: it is traced only for a look.
+    /// Like a program in another language: it is traced only while its stacks are read.
     Foreign,
     Off,
 }
 
-/// Ends when the program stays where it is, or has ended.
-#[peer_test]
-#[ignore = "run by the other tests"]
-async fn unnoticed() -> peer::Result {
-    let steps = variable("STEPS");
-    let options = performing(&steps.split(", ").chain(["idle hang"]).collect::<Vec<_>>());
-    let options = match &*variable("WATCH") {
-        "Foreign" => options.program(("env", [crate::subject()])),
-        "Off" => options.env([("PEER_TRACE", "0")]),
-        _ => options,
-    };
-    let program = ct_peer!(options.own_dir(true)).await?;
-    program.input("\n")?;
-    let process = format!("/proc/{}", program.os_pid().unwrap());
-    // Without tracing, only a thread that waits can be examined.
-    let waits = || {
-        std::fs::read_to_string(format!("{process}/status"))
-            .is_ok_and(|status| status.contains("State:\tS"))
-    };
-    let must_wait = variable("WATCH") == "Off" && !steps.contains("spin");
-    let stays =
-        || program.output().iter().any(|line| line.text() == "staying") && (!must_wait || waits());
-    Ok(eventually(DEADLINE, || async {
-        stays() || !std::fs::exists(&process).unwrap()
-    })
-    .await?)
-}
-
-/// Installs a handler that never ends in place of that of the node, and faults.
-#[remote]
-#[allow(unsafe_code, reason = "it breaks its process on purpose")]
-fn crash_into_own_handler() {
-    extern "C" fn hang(_: i32) {
-        // SAFETY: a handler may call both functions, and the text has this length.
-        unsafe {
-            libc::write(2, c"staying\n".as_ptr().cast(), 8);
-            loop {
-                libc::pause();
-            }
-        }
-    }
-    // SAFETY: none.
-    unsafe {
-        libc::signal(libc::SIGSEGV, hang as *const () as usize);
-        std::ptr::without_provenance_mut::<u8>(8).write_volatile(1);
-    }
-}
-
-#[peer_test(nodes = 1)]
-#[ignore = "run by `an_untraced_node_in_its_own_handler_has_crashed`"]
-async fn node_in_own_handler(nodes: Nodes) -> peer::Result {
-    nodes[0].cast(crash_into_own_handler, ());
-    nodes[0].wait_for_line("staying").timeout(DEADLINE).await?;
-    Ok(())
-}
-
-#[test]
-fn an_untraced_node_in_its_own_handler_has_crashed() {
-    let ran = run(driven!("node_in_own_handler").env("PEER_DUMP_DIR", ""));
-    ran.failed()
-        .says(&[&format!("{SEGV} at tests/differential/verdicts.rs")]);
-}
-
-/// Runs the cases side by side, since a handler that does not end is given five seconds.
-fn check(cases: &[(&str, Watch)], verify: impl Fn(&str, Ran) + Sync) {
-    std::thread::scope(|scope| {
-        for (steps, watch) in cases {
-            let mut command = driven!("unnoticed");
-            command
+/// Runs the subject `unnoticed` for each list of steps, and gives the steps and the result to
+/// `verify`. The runs are concurrent, since a handler that does not end is given five seconds.
+fn check(cases: &[impl AsRef<str>], watch: Watch, verify: fn(&str, Ran)) {
+    thread::scope(|scope| {
+        for steps in cases {
+            let steps = steps.as_ref();
+            let mut subject = under_libtest!("unnoticed");
+            subject
                 .env("STEPS", steps)
-                .env("WATCH", format!("{watch:?}"))
-                .env("PEER_DUMP_DIR", "");
-            let (verify, name) = (
-                &verify,
-                std::thread::Builder::new().name(format!("{steps} ({watch:?})")),
-            );
-            name.spawn_scoped(scope, move || verify(steps, run(&mut command)))
+                .env("WATCH", format!("{watch:?}"));
+
+            // The message of a panic has the name of its thread, and so names the case.
+            thread::Builder::new()
+                .name(format!("{steps} ({watch:?})"))
+                .spawn_scoped(scope, move || verify(steps, run(&mut subject)))
                 .unwrap();
         }
     });
 }
 
-fn is_healthy(_: &str, ran: Ran) {
+/// The source location of the last step.
+fn location_of_crash(steps: &str) -> String {
+    let (file, marker) = if steps.ends_with("abort") {
+        ("differential/main.rs", "// abort")
+    } else {
+        ("differential/faults.rs", "// fault")
+    };
+    let line = marked_line(&format!("programs/{file}"), marker);
+    format!("{file}:{line}")
+}
+
+fn assert_healthy(_steps: &str, ran: Ran) {
     ran.passed();
 }
 
-/// The source location of the last step.
-fn line(steps: &str) -> String {
-    let (file, text, mark) = match steps.ends_with("abort") {
-        true => ("main.rs", include_str!("subject/main.rs"), "// abort"),
-        false => ("faults.rs", include_str!("subject/faults.rs"), "// fault"),
-    };
-    format!(
-        "subject/{file}:{}",
-        text.lines().position(|line| line.ends_with(mark)).unwrap() + 1
-    )
+fn assert_location(steps: &str, ran: Ran) {
+    ran.failed().says(&[&location_of_crash(steps)]);
 }
 
-fn is_stuck(steps: &str, ran: Ran) {
+fn assert_signal_and_location(steps: &str, ran: Ran) {
     let reason = if steps.ends_with("abort") { ABRT } else { SEGV };
-    ran.failed().says(&[&reason.to_string(), &line(steps)]);
+    ran.says(&[&reason.to_string()]);
+    assert_location(steps, ran);
 }
 
-#[test]
+#[peer_test]
+fn an_untraced_node_in_its_own_handler_has_crashed() {
+    let file = "tests/fixtures/under_libtest/processes/tracing/crash_handlers.rs";
+    let ran = run(&mut under_libtest!("node_in_own_handler")).failed();
+    ran.says(&[&format!("{SEGV} at {file}")]);
+}
+
+#[peer_test]
 fn a_fault_that_was_handled_is_no_crash() {
+    let handlers = [
+        "return",
+        "return nodefer siginfo",
+        "return onstack",
+        "jump",
+        "jump onstack masked",
+    ];
     for watch in [Watch::Traced, Watch::Foreign, Watch::Off] {
-        for handler in [
-            "return",
-            "return nodefer siginfo",
-            "return onstack",
-            "jump",
-            "jump onstack masked",
-        ] {
-            let steps = ["hang", "spin"]
-                .map(|idle| format!("handle {handler}, fault 1, block, idle {idle}"));
-            check(&[(&steps[0], watch), (&steps[1], watch)], is_healthy);
+        for handler in handlers {
+            let cases = [
+                format!("handle {handler}, fault 1, block, idle hang"),
+                format!("handle {handler}, fault 1, block, idle spin"),
+            ];
+            check(&cases, watch, assert_healthy);
         }
     }
 }
 
-#[test]
+#[peer_test]
 fn a_program_that_handles_one_fault_after_another_is_healthy() {
-    for steps in ["handle slowly, fault 100000", "handle slowly, fault alike"] {
-        check(
-            &[(steps, Watch::Traced), (steps, Watch::Foreign)],
-            is_healthy,
-        );
+    let cases = ["handle slowly, fault 100000", "handle slowly, fault alike"];
+    for watch in [Watch::Traced, Watch::Foreign] {
+        check(&cases, watch, assert_healthy);
     }
 }
 
-#[test]
+#[peer_test]
 fn the_end_of_a_child_is_no_crash() {
     let cases = [
         "child clone exit",
@@ -156,10 +108,10 @@ fn the_end_of_a_child_is_no_crash() {
         "child clone-vm exit",
         "child clone-vm crash",
     ];
-    check(&cases.map(|steps| (steps, Watch::Traced)), is_healthy);
+    check(&cases, Watch::Traced, assert_healthy);
 }
 
-#[test]
+#[peer_test]
 fn a_handler_that_does_not_end_is_a_crash() {
     let cases = [
         "handle hang, fault 1",
@@ -171,28 +123,20 @@ fn a_handler_that_does_not_end_is_a_crash() {
         "handle hang masked, abort",
         "handle return, fault 5000, handle hang, fault 1",
         "handle spin nodefer resethand siginfo, fault 1",
+        "handle spin, fault 1",
     ];
     for watch in [Watch::Traced, Watch::Foreign] {
-        check(
-            &[
-                &cases.map(|steps| (steps, watch))[..],
-                &[("handle spin, fault 1", watch)],
-            ]
-            .concat(),
-            is_stuck,
-        );
+        check(&cases, watch, assert_signal_and_location);
     }
 }
 
-#[test]
+#[peer_test]
 fn a_handler_that_waits_is_found_without_tracing() {
-    check(
-        &["handle hang onstack, fault 1", "handle hang, fault 1"].map(|steps| (steps, Watch::Off)),
-        is_stuck,
-    );
+    let cases = ["handle hang onstack, fault 1", "handle hang, fault 1"];
+    check(&cases, Watch::Off, assert_signal_and_location);
 }
 
-#[test]
+#[peer_test]
 fn a_crash_has_its_line_after_children_and_handled_faults() {
     let cases = [
         "child fork exit, child clone exit, fault 1",
@@ -201,60 +145,34 @@ fn a_crash_has_its_line_after_children_and_handled_faults() {
         "handle delegate, fault 1",
         "handle return resethand, fault 1, handle jump, fault 3, handle abort, abort",
     ];
-    check(&cases.map(|steps| (steps, Watch::Traced)), |steps, ran| {
-        ran.failed().says(&[&line(steps)])
-    });
+    check(&cases, Watch::Traced, assert_location);
 }
 
 #[peer_test]
-#[ignore = "run by `a_tool_that_exits_with_the_status_of_a_crash_has_its_line`"]
-async fn reads_a_tool() -> peer::Result {
-    let tool = ct_peer!(
-        StartOptions::new()
-            .program(crate::subject())
-            .args(["handle exit", "fault 1"])
-    )
-    .await?;
-    let process = format!("/proc/{}", tool.os_pid().unwrap_or_default());
-    eventually(DEADLINE, || async { !std::fs::exists(&process).unwrap() }).await?;
-    tool.all_output();
-    Ok(())
-}
-
-#[test]
 fn a_tool_that_exits_with_the_status_of_a_crash_has_its_line() {
-    run(driven!("reads_a_tool").env("PEER_DUMP_DIR", ""))
-        .failed()
-        .says(&[&Reason::Exited(139).to_string(), &line("fault 1")]);
+    let ran = run(&mut under_libtest!("reads_a_tool")).failed();
+    ran.says(&[
+        &Reason::Exited(139).to_string(),
+        &location_of_crash("fault 1"),
+    ]);
 }
 
 #[peer_test]
-#[ignore = "run by `a_failed_test_names_the_switch_if_tracing_can_explain_it`"]
-async fn fails_beside_a_program() -> peer::Result {
-    let program = ct_peer!(performing(&[variable("STEPS"), "idle hang".to_owned()])).await?;
-    program.input("\n")?;
-    printed(&program, "staying").await;
-    Err(variable("ERROR").into())
-}
-
-#[test]
 fn a_failed_test_names_the_switch_if_tracing_can_explain_it() {
+    const HINT: &str = "set PEER_TRACE=0";
+
+    let report_of = |steps: &str, error: &str| {
+        let mut subject = under_libtest!("fails_beside_a_program");
+        let ran = run(subject.env("STEPS", steps).env("ERROR", error)).failed();
+        ran.says(&[error]);
+        ran.text()
+    };
     let interrupted = std::io::Error::from(rustix::io::Errno::INTR).to_string();
-    let cases = [
-        ("wait recv hup", &*interrupted, true),
-        ("wait recv hup", "no quorum", false),
-        ("threads 2", &*interrupted, false),
-    ];
-    for (steps, error, is_named) in cases {
-        let text = run(driven!("fails_beside_a_program")
-            .env("STEPS", steps)
-            .env("ERROR", error)
-            .env("PEER_DUMP_DIR", ""))
-        .failed()
-        .text();
-        assert!(
-            text.contains(error) && text.contains("set PEER_TRACE=0") == is_named,
-            "{text}"
-        );
-    }
+    says(report_of("wait recv hup", &interrupted), &[HINT]);
+
+    let with_other_error = report_of("wait recv hup", "no quorum");
+    assert!(!with_other_error.contains(HINT), "{with_other_error}");
+
+    let without_signals = report_of("threads 2", &interrupted);
+    assert!(!without_signals.contains(HINT), "{without_signals}");
 }

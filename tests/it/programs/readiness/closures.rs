@@ -4,76 +4,79 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::task::{Context, Poll, Waker};
 
-use super::ready::{becomes_ready, text, times_out};
-use super::*;
+use peer::prelude::*;
+use support::programs::{patient, sh, sleeper, utf8};
+use support::*;
 
-fn idle(ready: Ready) -> StartOptions {
-    shell("exec sleep 1000", []).ready(ready)
-}
+use super::{becomes_ready, times_out};
+
+/// Only these words tell that a time-out did not use the result of the last call.
+const STILL_RUNNING: &str = "a call of the closure had not returned after";
 
 #[peer_test]
 async fn a_closure_decides_at_each_start_and_restart() -> peer::Result {
     let folder = Folder::new();
-    let (file, fifo) = (folder.path("ready"), folder.fifo("fifo"));
-    let options = shell(
-        r#"read -r line < "$1"; : > "$2"; exec sleep 1000"#,
-        [text(&fifo), text(&file)],
-    );
-    let found = file.clone();
-    let options = options.ready(Ready::Check(async move || std::fs::metadata(&found)));
+    let file = folder.path("ready");
+    let fifo = folder.fifo("fifo");
+    let script = r#"read -r line < "$1"; : > "$2"; exec sleep 1000"#;
+    let checked = file.clone();
+    let ready = Ready::Check(async move || std::fs::metadata(&checked));
+    let options = sh(script, [utf8(&fifo), utf8(&file)]).ready(ready);
     let peer = becomes_ready(options, || release(&fifo)).await?;
+
+    // The file is still there, so the closure succeeds without the program.
     let error = peer.restart().await.unwrap_err();
     assert!(error.is_bad_option(), "{error}");
-    says(&error, &["`ready: Check(", "tests/it/program/check.rs:"]);
+    says(&error, &["`ready: Check(", concat!(file!(), ":")]);
+
     std::fs::remove_file(&file)?;
     let fifo = folder.fifo("fifo");
     peer.restart().await?;
     assert_eq!(peer.state(), PeerState::Booting);
+
     release(&fifo);
     until("the start", async || peer.state() == PeerState::Running).await;
     assert!(file.exists());
     Ok(())
 }
 
-/// Only these words tell that a time-out did not use the result of the last call.
-const STILL_RUNNING: &str = "a call of the closure had not returned after";
-
 #[peer_test]
 async fn a_time_out_reports_the_last_error() {
-    let ready = Ready::Check(|| async { Err::<(), _>("2 of 3 members") });
-    times_out(
-        idle(ready),
-        &[
-            "success of the closure at tests/it/program/check.rs:",
-            "2 of 3 members",
-        ],
-    )
-    .await;
-    times_out(
-        idle(Ready::Check(std::future::pending::<bool>)),
-        &[STILL_RUNNING],
-    )
-    .await;
+    let fails = Ready::Check(|| async { Err::<(), _>("2 of 3 members") });
+    let condition = concat!("success of the closure at ", file!(), ":");
+    times_out(sleeper().ready(fails), &[condition, "2 of 3 members"]).await;
+
+    let hangs = Ready::Check(std::future::pending::<bool>);
+    times_out(sleeper().ready(hangs), &[STILL_RUNNING]).await;
+}
+
+/// The error of a start whose closure panics in this call. Call 0 comes before the spawn.
+async fn error_after_panic_in(call: usize) -> peer::Error {
+    let calls = AtomicUsize::new(0);
+    let ready = Ready::Check(async move || {
+        let this_call = calls.fetch_add(1, Ordering::Relaxed);
+        assert!(this_call != call, "no leader");
+        false
+    });
+
+    let error = refused(peer::start_link(patient(sleeper().ready(ready)))).await;
+    says(
+        &error,
+        &["closures.rs:", "panicked: no leader", "return `false`"],
+    );
+    error
 }
 
 #[peer_test]
 async fn a_panic_fails_the_start_at_once() -> peer::Result {
-    for at in [0, 1] {
-        let calls = AtomicUsize::new(0);
-        let ready = Ready::Check(async move || {
-            calls.fetch_add(1, Ordering::Relaxed) == at && panic!("no leader")
-        });
-        let error = refused(peer::start_link(patient(idle(ready)))).await;
-        assert_eq!(
-            (error.is_bad_option(), error.is_boot_failed()),
-            (at == 0, at == 1),
-            "{error}"
-        );
-        says(
-            &error,
-            &["check.rs:", "panicked: no leader", "return `false`"],
-        );
-    }
+    let before_spawn = error_after_panic_in(0).await;
+    assert!(before_spawn.is_bad_option(), "{before_spawn}");
+    assert!(!before_spawn.is_boot_failed(), "{before_spawn}");
+
+    let during_boot = error_after_panic_in(1).await;
+    assert!(during_boot.is_boot_failed(), "{during_boot}");
+    assert!(!during_boot.is_bad_option(), "{during_boot}");
+
     goes_on(&ct_peer!().await?).await;
     Ok(())
 }
@@ -81,68 +84,90 @@ async fn a_panic_fails_the_start_at_once() -> peer::Result {
 #[peer_test]
 async fn a_closure_that_blocks_delays_neither_other_peers_nor_a_stop() -> peer::Result {
     let (_unblock, blocked) = mpsc::channel::<()>();
-    let (blocked, calls) = (Mutex::new(blocked), Arc::new(AtomicUsize::new(0)));
+    let blocked = Mutex::new(blocked);
+    let calls = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&calls);
     let ready = Ready::Check(async move || {
-        counted.fetch_add(1, Ordering::Relaxed) > 0 && blocked.lock().unwrap().recv().is_ok()
+        let call = counted.fetch_add(1, Ordering::Relaxed);
+        if call == 0 {
+            // The program has not been spawned yet.
+            return false;
+        }
+        blocked.lock().unwrap().recv().is_ok()
     });
-    let peer = peer::start_link(idle(ready).wait_boot(WaitBoot::No)).await?;
+    let peer = peer::start_link(sleeper().ready(ready).wait_boot(WaitBoot::No)).await?;
     until("a blocked call", async || calls.load(Ordering::Relaxed) > 1).await;
+
     goes_on(&ct_peer!().await?).await;
     Ok(soon("the stop", peer.stop()).await?)
 }
 
 #[peer_test]
 async fn a_call_that_hangs_is_cancelled_and_repeated() -> peer::Result {
-    let (calls, turn) = (AtomicUsize::new(0), tokio::sync::Mutex::new(()));
+    let calls = AtomicUsize::new(0);
+    let lock = tokio::sync::Mutex::new(());
     let ready = Ready::Check(async move || {
-        let _turn = turn.lock().await;
+        // The third call gets this lock only after the second one has been cancelled.
+        let _guard = lock.lock().await;
         match calls.fetch_add(1, Ordering::Relaxed) {
+            0 => false,
             1 => std::future::pending().await,
-            call => call > 1,
+            _ => true,
         }
     });
-    soon("the start", peer::start_link(patient(idle(ready)))).await?;
+
+    soon(
+        "the start",
+        peer::start_link(patient(sleeper().ready(ready))),
+    )
+    .await?;
     Ok(())
 }
 
 #[peer_test]
-async fn what_a_closure_finds_after_the_kill_does_not_count() -> peer::Result {
+async fn what_a_closure_finds_after_the_kill_does_not_count() {
     for panics in [false, true] {
         let folder = Folder::new();
-        let (file, fifo) = (folder.path("started"), folder.fifo("fifo"));
-        let options = shell(
-            r#"exec 3<> "$1"; : > "$2"; exec sleep 1000"#,
-            [text(&fifo), text(&file)],
-        );
+        let started = folder.path("started");
+        let fifo = folder.fifo("fifo");
+        let script = r#"exec 3<> "$1"; : > "$2"; exec sleep 1000"#;
+        let options = sh(script, [utf8(&fifo), utf8(&started)]);
         let ready = Ready::Check(async move || {
+            std::fs::remove_file(&started)?;
             // The read ends when the program has been killed.
-            std::fs::remove_file(&file).is_ok()
-                && std::fs::read(&fifo).is_ok()
-                && (!panics || panic!("it is gone"))
+            std::fs::read(&fifo)?;
+            assert!(!panics, "it is gone");
+            std::io::Result::Ok(())
         });
+
         times_out(options.ready(ready), &[STILL_RUNNING]).await;
     }
-    Ok(())
 }
 
-#[test]
+#[peer_test]
 fn a_closure_has_tokio_although_the_caller_has_no_runtime() {
-    let has_failed = AtomicBool::new(false);
+    assert!(tokio::runtime::Handle::try_current().is_err());
+    let was_called = AtomicBool::new(false);
     let ready = Ready::CheckIp(async move |ip| {
         let listener = tokio::net::TcpListener::bind((ip, 0)).await?;
         tokio::spawn(tokio::net::TcpStream::connect(listener.local_addr()?));
         tokio::time::timeout(DEADLINE, listener.accept()).await??;
-        if has_failed.swap(true, Ordering::Relaxed) {
-            Ok(())
-        } else {
-            Err(std::io::Error::other("not yet"))
+
+        let is_first_call = !was_called.swap(true, Ordering::Relaxed);
+        if is_first_call {
+            return Err(std::io::Error::other("not yet"));
         }
+        Ok(())
     });
-    let mut life = std::pin::pin!(async { peer::start(idle(ready)).await?.stop().await });
+
+    let mut start_and_stop = std::pin::pin!(async {
+        let peer = peer::start(sleeper().ready(ready)).await?;
+        peer.stop().await
+    });
+    let mut context = Context::from_waker(Waker::noop());
     loop {
-        match life.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-            Poll::Ready(lived) => break lived.unwrap(),
+        match start_and_stop.as_mut().poll(&mut context) {
+            Poll::Ready(result) => break result.unwrap(),
             Poll::Pending => std::thread::yield_now(),
         }
     }
@@ -150,30 +175,34 @@ fn a_closure_has_tokio_although_the_caller_has_no_runtime() {
 
 #[peer_test]
 async fn the_io_thread_does_not_drop_what_a_closure_has_captured() {
+    /// Sends the name of the thread that drops it.
     struct Captured(mpsc::Sender<Option<String>>);
+
     impl Drop for Captured {
         fn drop(&mut self) {
-            self.0
-                .send(std::thread::current().name().map(str::to_owned))
-                .unwrap();
+            let name = std::thread::current().name().map(str::to_owned);
+            self.0.send(name).unwrap();
         }
     }
+
     let (sender, dropped) = mpsc::channel();
     let captured = Captured(sender);
     let ready = Ready::Check(async move || size_of_val(&captured) > 0);
-    assert!(refused(peer::start(idle(ready))).await.is_bad_option());
-    assert_ne!(
-        dropped.recv_timeout(DEADLINE).unwrap().as_deref(),
-        Some("peer-control")
-    );
+    let error = refused(peer::start(sleeper().ready(ready))).await;
+    assert!(error.is_bad_option(), "{error}");
+
+    let dropping_thread = dropped.recv_timeout(DEADLINE).unwrap();
+    assert_ne!(dropping_thread.as_deref(), Some("peer-control"));
 }
 
-#[test]
+#[peer_test]
 fn a_condition_with_a_closure_equals_its_clones() {
     fn unwind_safe<T: std::panic::UnwindSafe + std::panic::RefUnwindSafe>(value: T) -> T {
         value
     }
-    let [one, other] = [(); 2].map(|()| unwind_safe(Ready::Check(async || true)));
+    let condition = || unwind_safe(Ready::Check(async || true));
+
+    let one = condition();
     assert_eq!(one, one.clone());
-    assert_ne!(one, other);
+    assert_ne!(one, condition());
 }
