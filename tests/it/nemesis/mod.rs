@@ -1,1 +1,4 @@
 //! Random faults, schedules and campaigns.
+
+mod clocks;
+mod disks;

@@ -10,7 +10,6 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 use crate::fixtures;
-use crate::paths::root;
 use crate::process::{command, run, without_harness};
 
 /// A command that runs a subject in `tests/fixtures/under_libtest`, and shows its output. The
@@ -52,10 +51,13 @@ impl Harness {
     }
 
     /// A command that runs the subject with this full name, within the time limit of [`command`].
+    ///
+    /// The subject inherits the working directory. Under cargo and nextest, that is the root of the
+    /// repository. A user who runs copies of the executables may have no access to it.
     #[track_caller]
     pub fn subject(self, name: &str) -> Command {
         let mut command = command(self.executable());
-        command.args(self.arguments(name)).current_dir(root());
+        command.args(self.arguments(name));
         command
     }
 
@@ -64,7 +66,7 @@ impl Harness {
     #[track_caller]
     pub fn subject_without_limit(self, name: &str) -> Command {
         let mut command = Command::new(self.executable());
-        command.args(self.arguments(name)).current_dir(root());
+        command.args(self.arguments(name));
         without_harness(&mut command);
         command
     }
