@@ -4,7 +4,7 @@ use std::pin::pin;
 
 use peer::Clocks;
 use peer::prelude::*;
-use support::clocks::{HOUR, hours_ahead, millis};
+use support::clocks::{HOUR, hours_ahead, hours_from_now};
 use support::logging_server::shell_program;
 use support::{DEADLINE, until};
 
@@ -19,8 +19,7 @@ async fn start_script() -> peer::Result<Peer> {
 }
 
 fn hours_skipped(peer: &Peer) -> i64 {
-    let ahead = millis(peer.clock().now()) - millis(std::time::SystemTime::now());
-    (ahead as f64 / HOUR.as_millis() as f64).round() as i64
+    hours_from_now(peer.clock().now())
 }
 
 #[peer_test(strict)]

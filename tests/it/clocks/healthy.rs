@@ -2,25 +2,26 @@
 
 use peer::prelude::*;
 use support::clocks::programs::{
-    ask, compile, read_answer, start_probe, start_with_clock, write_source,
+    ask, compile, read_answer, start_probe, start_shell, write_source,
 };
-use support::installed::{installed, skip_unavailable};
+use support::installed::skip_unavailable;
 use support::{command, run};
 
-/// Runs a command many times beside two busy loops.
-async fn never_fails(command: &str) -> peer::Result {
+use crate::clocks::languages::python_program;
+use crate::clocks::machine::{has_library, is_traced, start_busy_loops};
+
+/// Runs a shell command many times on a busy machine, and asserts that it always succeeds.
+async fn never_fails(shell_command: &str) -> peer::Result {
     let starts: i64 = std::env::var("CLOCK_STARTS").map_or(Ok(50), |starts| starts.parse())?;
-    let shell =
-        |script: &str| start_with_clock(StartOptions::new().program("sh").args(["-c", script]));
-    let _load = [
-        shell("while :; do :; done").await,
-        shell("while :; do :; done").await,
-    ];
+    let _load = start_busy_loops().await;
+
+    // The empty lines show progress, so that the wait for the answer does not time out.
     let script = format!(
-        "n=0; while [ $n -lt {starts} ] && {command}; do n=$((n + 1)); echo; done; echo = $n; read \
-         _"
+        "n=0; while [ $n -lt {starts} ] && {shell_command}; do n=$((n + 1)); echo; done; \
+         echo = $n; read _"
     );
-    assert_eq!(read_answer(&shell(&script).await).await, [starts]);
+    let shell = start_shell(&script).await;
+    assert_eq!(read_answer(&shell).await, [starts]);
     Ok(())
 }
 
@@ -31,17 +32,16 @@ async fn many_starts_of_shells_and_subshells_with_jobs() -> peer::Result {
 
 #[peer_test(strict, weight = 4, timetrap = "10m")]
 async fn many_starts_of_a_launcher_with_a_signal_handler() -> peer::Result {
-    let text = "import os, signal\nsignal.signal(signal.SIGCHLD, lambda *_: None)\n\
-                os.fork() or os._exit(0)\nos.execvp('true', ['true'])";
-    // The command may be a slow script of a version manager.
-    let python = StartOptions::new().program(installed("python3", "python3"));
-    let python =
-        peer::run(python.args(["-c", "import sys; print(sys.executable, end='')"])).await?;
-    never_fails(&format!(
-        "{python:?} -S {:?}",
-        write_source("launcher.py", text)
-    ))
-    .await
+    let text = "import os, signal
+signal.signal(signal.SIGCHLD, lambda *_: None)
+os.fork() or os._exit(0)
+os.execvp('true', ['true'])";
+    let launcher = write_source("launcher.py", text);
+
+    // The command `python3` may be a slow script of a version manager.
+    let print_executable = python_program("import sys; print(sys.executable, end='')");
+    let python = peer::run(print_executable).await?;
+    never_fails(&format!("{python:?} -S {launcher:?}")).await
 }
 
 #[peer_test(strict, timetrap = "3m")]
@@ -72,37 +72,32 @@ async fn a_storm_of_signals_fails_no_call_of_a_fork() -> peer::Result {
             }
             printf("%d\n", failures);
         }"#;
-    assert_eq!(
-        peer::run(
-            StartOptions::new()
-                .program(compile("storm.c", text, &[]))
-                .clock(true)
-        )
-        .await?,
-        "0\n"
-    );
+    let storm = StartOptions::new().program(compile("storm.c", text, &[]));
+
+    let failed_calls = peer::run(storm.clock(true)).await?;
+    assert_eq!(failed_calls, "0\n");
     Ok(())
 }
 
 /// LeakSanitizer traces its own process at the exit.
 #[peer_test(strict)]
 async fn a_sanitizer_can_trace_a_process_with_a_signal_handler() -> peer::Result {
-    if !run(command("cc").arg("-print-file-name=liblsan.so"))
-        .stdout
-        .starts_with('/')
-    {
+    if !has_library("liblsan.so") {
         skip_unavailable("LeakSanitizer is not installed; apt-get install gcc");
     }
-    let text = "#include <signal.h>\n#include <stdlib.h>\n\
-                int main(void) { return sigaction(SIGTERM, &(struct sigaction){.sa_handler = \
-                exit}, NULL); }";
+    let text = "
+        #include <signal.h>
+        #include <stdlib.h>
+        int main(void) {
+            return sigaction(SIGTERM, &(struct sigaction){.sa_handler = exit}, NULL);
+        }";
     let program = compile("checked.c", text, &["-fsanitize=leak"]);
-    assert_eq!(
-        peer::run(StartOptions::new().program(&program).clock(true)).await?,
-        ""
-    );
+    let plain = StartOptions::new().program(&program);
+    assert_eq!(peer::run(plain.clock(true)).await?, "");
+
     // A pid namespace has other numbers for the threads.
-    if run(command("unshare").args(["-rpf", "--mount-proc", "true"])).code != Some(0) {
+    let unshared = run(command("unshare").args(["-rpf", "--mount-proc", "true"]));
+    if unshared.code != Some(0) {
         skip_unavailable("this machine forbids pid namespaces; the check without one has passed");
     }
     let confined = StartOptions::new()
@@ -115,10 +110,12 @@ async fn a_sanitizer_can_trace_a_process_with_a_signal_handler() -> peer::Result
 #[peer_test(strict)]
 async fn only_a_process_with_an_interrupting_handler_stays_traced() {
     let probe = start_probe(&[]).await;
-    for (question, is_traced) in [("posts 10", false), ("handle", true), ("exec", false)] {
-        ask(&probe, question).await;
-        let status =
-            std::fs::read_to_string(format!("/proc/{}/status", probe.os_pid().unwrap())).unwrap();
-        assert_ne!(status.contains("TracerPid:\t0"), is_traced, "{question}");
-    }
+    ask(&probe, "posts 10").await;
+    assert!(!is_traced(&probe), "it has no signal handler yet");
+
+    ask(&probe, "handle").await;
+    assert!(is_traced(&probe));
+
+    ask(&probe, "exec").await;
+    assert!(!is_traced(&probe), "an exec removes the signal handler");
 }

@@ -11,6 +11,8 @@ mod escapes;
 mod etcd;
 mod faults;
 mod healthy;
+mod languages;
+mod machine;
 mod notes;
 mod reports;
 mod runtimes;

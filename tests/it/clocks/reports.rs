@@ -18,6 +18,7 @@ async fn a_crash_has_its_line_and_the_timeline_has_each_jump() {
         run(dumping(under_main!("crashes"), &folder).env("PEER_TRACE", trace))
             .failed()
             .says(&["SIGABRT", &SUBJECTS.location("// the crash")]);
+
         let [(bundle, _)] = bundles(&folder);
         let jumps = [
             "nodes[0]: advance_clock 1h",
@@ -38,8 +39,7 @@ async fn a_thread_that_waits_for_the_clock_has_a_stack() {
 #[peer_test]
 async fn failures_are_ordered_by_the_true_time() {
     let report = run(&mut under_main!("fails_twice")).failed().text();
-    assert!(
-        report.find("the earlier error").unwrap() < report.find("the later error").unwrap(),
-        "{report}"
-    );
+    let earlier = report.find("the earlier error").unwrap();
+    let later = report.find("the later error").unwrap();
+    assert!(earlier < later, "{report}");
 }

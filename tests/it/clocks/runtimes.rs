@@ -1,74 +1,91 @@
 //! Jumps reach the programs of each language. For each line of input, such a program sleeps for
 //! 20 ms, and then prints its wall clock and the length of that sleep.
 
-use std::time::{Instant, SystemTime};
+use std::sync::mpsc;
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use peer::prelude::*;
-use support::clocks::programs::{ask, start_probe, start_with_clock, write_source};
-use support::clocks::{HOUR, millis};
-use support::installed::{installed, skip_unavailable};
-use support::{command, run};
+use serde::{Deserialize, Serialize};
+use support::clocks::programs::{ask, start_probe, start_with_clock};
+use support::clocks::{HOUR, unix_millis};
+use support::installed::skip_unavailable;
+
+use crate::clocks::languages::{
+    erlang_program, go_program, java_program, node_js_program, python_program,
+};
+use crate::clocks::machine::has_library;
+
+/// The questions for `probe.c`. All but the first and the last start another process or program.
+const PROBE_QUESTIONS: [&str; 5] = ["time", "fork", "exec", "exec_in_thread", "time"];
+
+/// Asserts that the wall clock in each answer is `hours` ahead, and that the length of its sleep is
+/// the true one.
+async fn assert_ahead_by(hours: i64, program: &Peer, questions: &[&str]) {
+    let expected_time = || unix_millis(SystemTime::now()) + hours * HOUR.as_millis() as i64;
+    for question in questions {
+        let before = expected_time();
+        let answer = ask(program, question).await;
+        let after = expected_time();
+
+        let wall_millis = answer[0];
+        assert!(
+            (before..=after).contains(&wall_millis),
+            "{question}: {wall_millis} is not in {before}..={after}"
+        );
+
+        // Each bound allows a millisecond for rounding.
+        let slept_millis = answer[1];
+        assert!(
+            (19..=after - before + 1).contains(&slept_millis),
+            "{question}: it slept for {slept_millis} ms"
+        );
+    }
+}
 
 /// Checks the answers to `questions` with a true clock, after each of two jumps, after a restart,
 /// and after healing.
-async fn follows_jumps(probe: Peer, questions: &[&str]) -> peer::Result {
-    let is_ahead_by = async |hours: i64| {
-        for question in questions {
-            let expected = || millis(SystemTime::now()) + hours * HOUR.as_millis() as i64;
-            let (before, answer, after) = (expected(), ask(&probe, question).await, expected());
-            assert!(
-                (before..=after).contains(&answer[0]),
-                "{question}: {answer:?} is not in {before}..={after}"
-            );
-            assert!(
-                (19..=after - before + 1).contains(&answer[1]),
-                "{question}: {answer:?}"
-            );
-        }
-    };
-    is_ahead_by(0).await;
-    probe.clock().advance(HOUR).await?;
-    is_ahead_by(1).await;
-    probe.clock().set_back(3 * HOUR).await?;
-    is_ahead_by(-2).await;
-    probe.kill().await?;
-    probe.restart().await?;
-    is_ahead_by(-2).await;
-    probe.clock().heal().await?;
-    is_ahead_by(0).await;
-    Ok(probe.kill().await?)
-}
+async fn follows_jumps(program: Peer, questions: &[&str]) -> peer::Result {
+    assert_ahead_by(0, &program, questions).await;
 
-const IN_C: [&str; 5] = ["time", "fork", "exec", "exec_in_thread", "time"];
+    program.clock().advance(HOUR).await?;
+    assert_ahead_by(1, &program, questions).await;
+
+    program.clock().set_back(3 * HOUR).await?;
+    assert_ahead_by(-2, &program, questions).await;
+
+    program.kill().await?;
+    program.restart().await?;
+    assert_ahead_by(-2, &program, questions).await;
+
+    program.clock().heal().await?;
+    assert_ahead_by(0, &program, questions).await;
+    Ok(program.kill().await?)
+}
 
 #[peer_test(strict)]
 async fn static_c() -> peer::Result {
-    if !run(command("cc").arg("-print-file-name=libc.a"))
-        .stdout
-        .starts_with('/')
-    {
+    if !has_library("libc.a") {
         skip_unavailable("the static C library is not installed; apt-get install libc6-dev");
     }
-    follows_jumps(start_probe(&["-static"]).await, &IN_C).await
+    follows_jumps(start_probe(&["-static"]).await, &PROBE_QUESTIONS).await
 }
 
 #[peer_test(strict)]
 async fn dynamic_c() -> peer::Result {
-    follows_jumps(start_probe(&[]).await, &IN_C).await
+    follows_jumps(start_probe(&[]).await, &PROBE_QUESTIONS).await
 }
 
 #[peer_test(strict)]
 async fn every_function_and_system_call() -> peer::Result {
     let probe = start_probe(&[]).await;
     probe.clock().advance(HOUR).await?;
-    let (seconds, expected) = (
-        ask(&probe, "seconds").await,
-        millis(SystemTime::now() + HOUR) / 1000,
-    );
-    assert!(
-        seconds.len() == 10 && seconds.iter().all(|it| it.abs_diff(expected) < 600),
-        "{seconds:?}"
-    );
+
+    let readings = ask(&probe, "seconds").await;
+    let expected = unix_millis(SystemTime::now() + HOUR) / 1000;
+    assert_eq!(readings.len(), 10, "{readings:?}");
+    for seconds in &readings {
+        assert!(seconds.abs_diff(expected) < 600, "{readings:?}");
+    }
     Ok(())
 }
 
@@ -84,29 +101,20 @@ async fn go() -> peer::Result {
                 fmt.Println("=", time.Now().UnixMilli(), time.Since(before).Milliseconds())
             }
         }"#;
-    let (mut go, folder) = (command(installed("go", "golang-go")), priv_dir()?);
-    run(go
-        .arg("build")
-        .arg(write_source("subject.go", text))
-        .current_dir(&folder)
-        .env("GOCACHE", folder.join("cache")))
-    .passed();
-    follows_jumps(
-        start_with_clock(StartOptions::new().program(folder.join("subject"))).await,
-        &["time"],
-    )
-    .await
+    let program = start_with_clock(go_program(text)?).await;
+    follows_jumps(program, &["time"]).await
 }
 
 #[peer_test(strict)]
 async fn python() -> peer::Result {
-    let text = "import sys, threading, time\nfor _ in sys.stdin: \
-        before = time.monotonic(); time.sleep(0.01); threading.Event().wait(0.01); \
-        print('=', time.time_ns() // 10**6, int((time.monotonic() - before) * 1000), flush=True)";
-    let options = StartOptions::new()
-        .program(installed("python3", "python3"))
-        .args(["-c", text]);
-    follows_jumps(start_with_clock(options).await, &["time"]).await
+    let text = "import sys, threading, time
+for _ in sys.stdin:
+    before = time.monotonic()
+    time.sleep(0.01)
+    threading.Event().wait(0.01)
+    print('=', time.time_ns() // 10**6, int((time.monotonic() - before) * 1000), flush=True)";
+    let program = start_with_clock(python_program(text)).await;
+    follows_jumps(program, &["time"]).await
 }
 
 #[peer_test(strict, timetrap = "3m")]
@@ -122,16 +130,8 @@ async fn java() -> peer::Result {
             }
         }
     }"#;
-    run(command(installed("javac", "default-jdk-headless")).arg(write_source("Subject.java", text)))
-        .passed();
-    let java = StartOptions::new()
-        .program(installed("java", "default-jdk-headless"))
-        .current_dir(priv_dir()?);
-    follows_jumps(
-        start_with_clock(java.args(["-XX:-UsePerfData", "Subject"])).await,
-        &["time"],
-    )
-    .await
+    let program = start_with_clock(java_program("Subject", text)?).await;
+    follows_jumps(program, &["time"]).await
 }
 
 #[peer_test(strict, timetrap = "3m")]
@@ -142,10 +142,8 @@ async fn erlang() -> peer::Result {
         io:format("= ~b ~b~n", [os:system_time(millisecond), Slept div 1000]),
         Loop()
     end)()"#;
-    let options = StartOptions::new()
-        .program(installed("erl", "erlang-base"))
-        .args(["-noshell", "-eval", text]);
-    follows_jumps(start_with_clock(options.own_dir(true)).await, &["time"]).await
+    let program = start_with_clock(erlang_program(text)).await;
+    follows_jumps(program, &["time"]).await
 }
 
 #[peer_test(strict)]
@@ -154,58 +152,55 @@ async fn node() -> peer::Result {
         const at = performance.now();
         setTimeout(() => console.log(`= ${Date.now()} ${Math.floor(performance.now() - at)}`), 22);
     })";
-    follows_jumps(
-        start_with_clock(
-            StartOptions::new()
-                .program(installed("node", "nodejs"))
-                .args(["-e", text]),
-        )
-        .await,
-        &["time"],
-    )
-    .await
+    let program = start_with_clock(node_js_program(text)).await;
+    follows_jumps(program, &["time"]).await
 }
 
-/// Returns the times of std and rustix, and the length of two relative waits.
+#[derive(Debug, Serialize, Deserialize)]
+struct RustReading {
+    time_of_std: SystemTime,
+    time_of_rustix: SystemTime,
+    /// The length of two relative waits of 10 ms.
+    slept: Duration,
+}
+
 #[remote]
-async fn read_in_rust() -> ([SystemTime; 2], Duration) {
-    let (before, nap) = (Instant::now(), Duration::from_millis(10));
-    tokio::time::timeout(nap, std::future::pending::<()>())
-        .await
-        .unwrap_err();
-    std::sync::mpsc::channel::<()>()
-        .1
-        .recv_timeout(nap)
-        .unwrap_err();
-    let of_rustix =
-        Duration::try_from(rustix::time::clock_gettime(rustix::time::ClockId::Realtime)).unwrap();
-    (
-        [SystemTime::now(), SystemTime::UNIX_EPOCH + of_rustix],
-        before.elapsed(),
-    )
+async fn read_in_rust() -> RustReading {
+    use rustix::time::{ClockId, clock_gettime};
+
+    let began = Instant::now();
+    let nap = Duration::from_millis(10);
+    let never = std::future::pending::<()>();
+    tokio::time::timeout(nap, never).await.unwrap_err();
+    let (_sender, receiver) = mpsc::channel::<()>();
+    receiver.recv_timeout(nap).unwrap_err();
+
+    let since_epoch = Duration::try_from(clock_gettime(ClockId::Realtime)).unwrap();
+    RustReading {
+        time_of_std: SystemTime::now(),
+        time_of_rustix: UNIX_EPOCH + since_epoch,
+        slept: began.elapsed(),
+    }
 }
 
 #[peer_test(strict)]
 async fn rust_with_and_without_a_lasting_tracer() -> peer::Result {
     for trace in ["0", "1"] {
         let node = ct_peer!({ clock: true, env: [("PEER_TRACE", trace)] }).await?;
-        for hours in [1, 2] {
+        for hours_behind in [1, 2] {
             node.clock().set_back(HOUR).await?;
-            let (before, (times, slept), after) = (
-                SystemTime::now(),
-                node.call(read_in_rust, ()).await?,
-                SystemTime::now(),
-            );
-            assert!(
-                times
-                    .iter()
-                    .all(|time| (before..=after).contains(&(*time + hours * HOUR))),
-                "{times:?}"
-            );
-            assert!(
-                (Duration::from_millis(20)..=after.duration_since(before)?).contains(&slept),
-                "{slept:?}"
-            );
+
+            let before = SystemTime::now();
+            let reading = node.call(read_in_rust, ()).await?;
+            let after = SystemTime::now();
+
+            for time in [reading.time_of_std, reading.time_of_rustix] {
+                let true_time = time + hours_behind * HOUR;
+                assert!((before..=after).contains(&true_time), "{reading:?}");
+            }
+            let possible_sleep = Duration::from_millis(20)..=after.duration_since(before)?;
+            assert!(possible_sleep.contains(&reading.slept), "{reading:?}");
+
             node.restart().await?;
         }
     }

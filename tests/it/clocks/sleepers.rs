@@ -4,59 +4,72 @@
 
 use peer::prelude::*;
 use support::clocks::MINUTE;
-use support::clocks::programs::{ask, compile, read_answer, start_with_clock, write_source};
-use support::installed::installed;
-use support::{command, run};
+use support::clocks::programs::{ask, compile, read_answer, start_with_clock};
 
-/// Skips an hour in three parts, and calls `disturb` between them.
-async fn wakes(
-    sleeper: &Peer,
-    line: &str,
-    disturb: impl AsyncFn(usize) -> Result<(), peer::Error>,
-) -> peer::Result {
-    let kinds = ask(sleeper, line).await[0];
-    for (index, minutes) in [30, 29].into_iter().enumerate() {
-        sleeper.clock().skip(minutes * MINUTE).await?;
-        disturb(index).await?;
+use crate::clocks::languages::{
+    erlang_program, go_program, java_program, node_js_program, python_program,
+};
+
+/// What happens to a program while its waits are running.
+#[derive(Clone, Copy)]
+enum Disturbance {
+    None,
+    /// The program is paused during the second skip.
+    Pause,
+    /// The program gets a signal that it ignores, after the first and the second skip.
+    IgnoredSignal,
+}
+
+fn send_ignored_signal(sleeper: &Peer) {
+    let pid = rustix::process::Pid::from_raw(sleeper.os_pid().unwrap().cast_signed()).unwrap();
+    rustix::process::kill_process(pid, rustix::process::Signal::WINCH).unwrap();
+}
+
+/// Skips an hour in three parts, and asserts that each wait has ended, but none too early.
+async fn wakes(sleeper: &Peer, line: &str, disturbance: Disturbance) -> peer::Result {
+    let wait_count = ask(sleeper, line).await[0];
+    assert!(wait_count > 1);
+
+    sleeper.clock().skip(30 * MINUTE).await?;
+    match disturbance {
+        Disturbance::None => {}
+        Disturbance::Pause => sleeper.pause().await?,
+        Disturbance::IgnoredSignal => send_ignored_signal(sleeper),
     }
+
+    sleeper.clock().skip(29 * MINUTE).await?;
+    match disturbance {
+        Disturbance::None => {}
+        Disturbance::Pause => sleeper.resume().await?,
+        Disturbance::IgnoredSignal => send_ignored_signal(sleeper),
+    }
+
     sleeper.clock().skip(MINUTE).await?;
-    assert!(kinds > 1);
-    for _ in 0..kinds {
-        let woken = read_answer(sleeper).await;
-        assert!(woken[1] >= 3599, "{woken:?}");
+    for _ in 0..wait_count {
+        let answer = read_answer(sleeper).await;
+        let seconds = answer[1];
+        assert!(seconds >= 3599, "wait {} took {seconds} s", answer[0]);
     }
     Ok(())
 }
 
-async fn wakes_after_a_pause(sleeper: &Peer, line: &str) -> peer::Result {
-    wakes(sleeper, line, async |index| {
-        if index == 0 {
-            sleeper.pause().await
-        } else {
-            sleeper.resume().await
-        }
-    })
-    .await
-}
-
 async fn follows_skips(options: StartOptions) -> peer::Result {
     let sleeper = start_with_clock(options).await;
-    wakes(&sleeper, "all", async |_| Ok(())).await?;
-    wakes_after_a_pause(&sleeper, "all").await?;
+    wakes(&sleeper, "all", Disturbance::None).await?;
+    wakes(&sleeper, "all", Disturbance::Pause).await?;
     Ok(sleeper.kill().await?)
 }
 
 #[peer_test(strict)]
 async fn c() -> peer::Result {
-    let sleeper = start_with_clock(StartOptions::new().program(compile(
-        "sleepers.c",
-        include_str!("../../fixtures/programs/clocks/sleepers.c"),
-        &[],
-    )))
-    .await;
+    let text = include_str!("../../fixtures/programs/clocks/sleepers.c");
+    let program = compile("sleepers.c", text, &[]);
+    let sleeper = start_with_clock(StartOptions::new().program(program)).await;
+
+    // After the line `traced`, the program has a signal handler, and so stays traced.
     for line in ["all", "traced"] {
-        wakes(&sleeper, line, async |_| Ok(())).await?;
-        wakes_after_a_pause(&sleeper, "resumable").await?;
+        wakes(&sleeper, line, Disturbance::None).await?;
+        wakes(&sleeper, "resumable", Disturbance::Pause).await?;
     }
     Ok(())
 }
@@ -64,23 +77,17 @@ async fn c() -> peer::Result {
 /// The tracer repeats a call that an ignored signal has interrupted.
 #[peer_test(strict)]
 async fn an_ignored_signal_loses_no_skipped_time() -> peer::Result {
-    let text = "import ctypes, select, time\n\
-                input(); print('= 2', flush=True); begun = time.monotonic(); poller = \
-                select.epoll()\nresult = ctypes.CDLL(None).epoll_wait(poller.fileno(), bytes(16), \
-                1, 3600000)\nprint(f'= {result} {int(time.monotonic() - begun)}\\n' * 2, \
-                flush=True); input()";
-    let sleeper = start_with_clock(
-        StartOptions::new()
-            .program(installed("python3", "python3"))
-            .args(["-c", text]),
-    )
-    .await;
-    let pid = rustix::process::Pid::from_raw(sleeper.os_pid().unwrap().cast_signed()).unwrap();
-    let signal = async |_| {
-        rustix::process::kill_process(pid, rustix::process::Signal::WINCH).unwrap();
-        Ok(())
-    };
-    wakes(&sleeper, "all", signal).await?;
+    // Python would repeat an interrupted call itself, so this program calls the C library.
+    let text = r#"import ctypes, select, time
+input()
+print('= 2', flush=True)
+begun = time.monotonic()
+poller = select.epoll()
+result = ctypes.CDLL(None).epoll_wait(poller.fileno(), bytes(16), 1, 3600000)
+print(f'= {result} {int(time.monotonic() - begun)}\n' * 2, flush=True)
+input()"#;
+    let sleeper = start_with_clock(python_program(text)).await;
+    wakes(&sleeper, "all", Disturbance::IgnoredSignal).await?;
     Ok(sleeper.kill().await?)
 }
 
@@ -102,14 +109,7 @@ async fn go() -> peer::Result {
                 }
             }
         }"#;
-    let (mut go, folder) = (command(installed("go", "golang-go")), priv_dir()?);
-    run(go
-        .arg("build")
-        .arg(write_source("sleeper.go", text))
-        .current_dir(&folder)
-        .env("GOCACHE", folder.join("cache")))
-    .passed();
-    follows_skips(StartOptions::new().program(folder.join("sleeper"))).await
+    follows_skips(go_program(text)?).await
 }
 
 #[peer_test(strict, timetrap = "3m")]
@@ -144,12 +144,7 @@ async fn java() -> peer::Result {
             }
         }
     }"#;
-    run(command(installed("javac", "default-jdk-headless")).arg(write_source("Sleeper.java", text)))
-        .passed();
-    let java = StartOptions::new()
-        .program(installed("java", "default-jdk-headless"))
-        .current_dir(priv_dir()?);
-    follows_skips(java.args(["-XX:-UsePerfData", "Sleeper"])).await
+    follows_skips(java_program("Sleeper", text)?).await
 }
 
 /// Some versions of Node.js set up an io_uring, but keep their timers elsewhere.
@@ -162,12 +157,7 @@ async fn node() -> peer::Result {
         require('child_process').spawn('sleep', ['3600']).on('exit', () => done(2));
         console.log('= 3');
     })";
-    follows_skips(
-        StartOptions::new()
-            .program(installed("node", "nodejs"))
-            .args(["-e", text]),
-    )
-    .await
+    follows_skips(node_js_program(text)).await
 }
 
 #[peer_test(strict)]
@@ -179,12 +169,7 @@ def report(kind, at): waits[kind](3600); os.write(1, b'= %d %d\\n' % (kind, time
 for _ in sys.stdin:
     for kind in range(len(waits)): threading.Thread(target=report, args=(kind, time.monotonic())).start()
     os.write(1, b'= %d\\n' % len(waits))";
-    follows_skips(
-        StartOptions::new()
-            .program(installed("python3", "python3"))
-            .args(["-c", text]),
-    )
-    .await
+    follows_skips(python_program(text)).await
 }
 
 #[peer_test(strict, timetrap = "3m")]
@@ -198,8 +183,5 @@ async fn erlang() -> peer::Result {
         io:format("= 2~n"),
         Loop()
     end)()"#;
-    let options = StartOptions::new()
-        .program(installed("erl", "erlang-base"))
-        .args(["-noshell", "-eval", text]);
-    follows_skips(options.own_dir(true)).await
+    follows_skips(erlang_program(text)).await
 }

@@ -4,19 +4,20 @@
     reason = "the sleeps belong to the programs under test"
 )]
 
-use std::io::{Read, Write};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::io::{self, Read, Write};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::thread;
 
 use peer::Clocks;
 use peer::prelude::*;
 use support::clocks::jobs::{
-    Answer, Job, LONG_PATIENCE, outcomes, outcomes_of_hourly, probe_over_link, repeat, tcp_server,
-    two_nodes_in_a_network, udp_server, unix_server,
+    Answer, Job, LONG_PATIENCE, Outcome, outcomes, outcomes_of_hourly, outcomes_over_delayed_link,
+    repeat, tcp_server, udp_server, unix_server,
 };
 use support::clocks::{HOUR, MINUTE, SECOND, hours_ahead};
 use support::{DEADLINE, needs, run, says, under_main};
 
-use crate::clocks::notes::{only_line, only_warning};
+use crate::clocks::notes::{only_note_or_warning, only_warning};
 
 const LATENCY: Duration = Duration::from_millis(30);
 
@@ -31,12 +32,12 @@ async fn a_run_waits_for_a_server_outside_of_its_clocks(nodes: Nodes) -> peer::R
     ];
     let mut runs = Vec::new();
     for (node, job) in nodes.iter().cloned().zip(jobs) {
-        let run = async move { outcomes_of_hourly(&node, job, LONG_PATIENCE).await };
-        runs.push(tokio::spawn(run));
+        let hourly = async move { outcomes_of_hourly(&node, job, LONG_PATIENCE).await };
+        runs.push(tokio::spawn(hourly));
     }
 
     for (index, run) in runs.into_iter().enumerate() {
-        assert_eq!(run.await??, [true; 3], "job {index}");
+        assert_eq!(run.await??, [Outcome::Completed; 3], "job {index}");
     }
     Ok(())
 }
@@ -51,35 +52,37 @@ async fn a_skip_waits_for_the_request_of_the_timer_that_it_ends(nodes: Nodes) ->
             .patience(LONG_PATIENCE)
             .skip(HOUR + SECOND)
             .await?;
-        assert_eq!(nodes[0].call(outcomes, ()).await?, vec![true; count]);
+        let outcomes_so_far = nodes[0].call(outcomes, ()).await?;
+        assert_eq!(outcomes_so_far, vec![Outcome::Completed; count]);
     }
     Ok(())
 }
 
 #[peer_test(nodes = 1, clocks, strict, timetrap = "3m")]
 async fn a_run_waits_for_a_computation(nodes: Nodes) -> peer::Result {
-    nodes[0]
-        .call(repeat, (Job::Compute(SECOND * 3 / 10), HOUR))
-        .await?;
+    let job = Job::Compute(Duration::from_millis(300));
+    nodes[0].call(repeat, (job, HOUR)).await?;
+
     nodes[0].clock().run_for(2 * HOUR + 30 * MINUTE).await?;
-    assert_eq!(nodes[0].call(outcomes, ()).await?, [true; 2]);
+    assert_eq!(nodes[0].call(outcomes, ()).await?, [Outcome::Completed; 2]);
     Ok(())
 }
 
 #[peer_test(strict)]
 async fn a_run_waits_for_a_delayed_link() -> peer::Result {
     needs::networks().await;
-    let nodes = two_nodes_in_a_network().await?;
-    assert_eq!(probe_over_link(&nodes, LATENCY).await?, [true; 3]);
+
+    let outcomes = outcomes_over_delayed_link(LATENCY).await?;
+    assert_eq!(outcomes, [Outcome::Completed; 3]);
     Ok(())
 }
 
 #[peer_test]
-async fn a_link_that_outlasts_the_patience_warns_once() -> peer::Result {
+async fn a_link_that_outlasts_the_patience_warns_once() {
     needs::networks().await;
+
     let text = run(&mut under_main!("outlasts_a_link")).passed().text();
     says(only_warning(&text), &["delayed link", "heal the link"]);
-    Ok(())
 }
 
 #[remote]
@@ -105,23 +108,28 @@ async fn a_skip_waits_for_the_calls_that_the_test_has_begun(nodes: Nodes) -> pee
 
 #[peer_test(timetrap = "4m")]
 async fn a_long_computation_warns_once_and_fails_a_strict_test() {
-    let command = || under_main!("outlasts_the_patience");
-    let text = run(command().env("CASE", "computes")).passed().text();
+    let mut subject = under_main!("outlasts_the_patience");
+    subject.env("CASE", "computes");
+    let text = run(&mut subject).passed().text();
     says(only_warning(&text), &["still computing", ".patience(time)"]);
 
-    run(command().env("CASE", "computes").env("PEER_STRICT", "1"))
+    let mut strict_subject = under_main!("outlasts_the_patience");
+    strict_subject
+        .env("CASE", "computes")
+        .env("PEER_STRICT", "1");
+    run(&mut strict_subject)
         .failed()
         .says(&["still computing", "allow = [\"clock\"]"]);
 }
 
 #[peer_test]
 async fn a_long_poll_has_one_note_and_passes_a_strict_test() {
-    let mut command = under_main!("outlasts_the_patience");
-    let text = run(command.env("CASE", "polls").env("PEER_STRICT", "1"))
-        .passed()
-        .text();
+    let mut subject = under_main!("outlasts_the_patience");
+    subject.env("CASE", "polls").env("PEER_STRICT", "1");
+
+    let text = run(&mut subject).passed().text();
     says(
-        only_line(&text),
+        only_note_or_warning(&text),
         &[
             "note (clock)",
             "127.0.0.1:",
@@ -148,8 +156,8 @@ async fn steps_that_are_too_coarse_for_heartbeats_warn_once() {
 #[remote]
 fn ask_without_pause(server: SocketAddr) {
     for _ in 0..4 {
-        let mut stream = std::net::TcpStream::connect(server).unwrap();
-        std::thread::spawn(move || -> std::io::Result<()> {
+        let mut stream = TcpStream::connect(server).unwrap();
+        thread::spawn(move || -> io::Result<()> {
             loop {
                 stream.write_all(b"?")?;
                 stream.read_exact(&mut [0; 2])?;

@@ -1,6 +1,7 @@
 //! The clock faults of the nemesis.
 
 use std::future::pending;
+use std::ops::Range;
 use std::process::Command;
 use std::sync::Mutex;
 
@@ -12,9 +13,10 @@ use support::dumps::{bundles, dumping, text};
 use support::outcomes::{ANY, faults_in, lines_like};
 use support::{Folder, needs, run, says, under_main};
 
-const MOMENT: std::ops::Range<Duration> = Duration::from_millis(1)..Duration::from_millis(1);
+/// A short gap between faults, or a short length of one.
+const MOMENT: Range<Duration> = Duration::from_millis(1)..Duration::from_millis(1);
 
-/// The module path of a subject does not include the group below.
+/// Selects a subject by the module path of this file, without the name of the group.
 fn subject(name: &str) -> Command {
     under_main!(name)
 }
@@ -30,66 +32,64 @@ mod faults {
 
     #[peer_test(nodes = 1, clocks, strict)]
     async fn overlapping_faults_add_up_and_each_undoes_only_itself(nodes: Nodes) -> peer::Result {
-        static SEEN: Mutex<Vec<i64>> = Mutex::new(Vec::new());
-        let look = async |node: Peer| {
+        static HOURS_AHEAD: Mutex<Vec<i64>> = Mutex::new(Vec::new());
+        let read_clock = async |node: Peer| {
             let hours = hours_ahead(&node).await;
-            SEEN.lock().unwrap().push(hours);
+            HOURS_AHEAD.lock().unwrap().push(hours);
             Ok(())
         };
         let schedule = "peer schedule 5
-        start advance_clock 2h 0 for 30ms
-        start set_back_clock 8h 0 for 300ms
-        custom look 0 for 100ms
-        wait 10ms
-        custom look 0 for 1ms
-        end";
+            start advance_clock 2h 0 for 30ms
+            start set_back_clock 8h 0 for 300ms
+            custom look 0 for 100ms
+            wait 10ms
+            custom look 0 for 1ms
+            end";
+
         nodes[0].clock().advance(HOUR).await?;
-        let nemesis = Nemesis::new(&nodes).faults([Fault::custom("look", look, async |_| Ok(()))]);
-        nemesis
+        Nemesis::new(&nodes)
+            .faults([Fault::custom("look", read_clock, async |_| Ok(()))])
             .schedule(schedule)
             .run(Duration::ZERO, pending())
             .await?;
-        assert_eq!(*SEEN.lock().unwrap(), [-5, -7]);
+
+        assert_eq!(*HOURS_AHEAD.lock().unwrap(), [1 + 2 - 8, 1 - 8]);
         assert_eq!(hours_ahead(&nodes[0]).await, 1);
         Ok(())
     }
 
     #[peer_test(timetrap = "3m")]
     async fn clock_faults_are_shrunk_and_replayed() {
-        let [first, again] = [(); 2].map(|()| Folder::new());
-        let ran = run(dumping(subject("fears_the_past"), &first)
-            .envs([("PEER_SHRINK", "10m"), ("PEER_SEED", "7")]));
-        ran.failed();
-        let [(bundle, _)] = bundles(&first);
-        assert_eq!(faults_in(bundle.join("shrunk.txt")), ["set_back_clock"]);
+        let folder = Folder::new();
+        let mut search = dumping(subject("fears_the_past"), &folder);
+        search.env("PEER_SHRINK", "10m").env("PEER_SEED", "7");
+        run(&mut search).failed();
+
+        let [(bundle, _)] = bundles(&folder);
         says(
             text(bundle.join("schedule.txt")),
             &["drift_clock 1.5 0 for", "strobe_clock 1h every 1ms 0 for"],
         );
+        let shrunk = bundle.join("shrunk.txt");
+        assert_eq!(faults_in(&shrunk), ["set_back_clock"]);
         says(
-            text(bundle.join("shrunk.txt")),
+            text(&shrunk),
             &["peer schedule 5\n", "set_back_clock 1h 0 for"],
         );
-        let replay = run(dumping(subject("fears_the_past"), &again)
-            .env("PEER_NEMESIS", bundle.join("shrunk.txt")));
-        replay.failed().says(&["it is in the past"]);
+
+        let replay_folder = Folder::new();
+        let mut replay = dumping(subject("fears_the_past"), &replay_folder);
+        replay.env("PEER_NEMESIS", shrunk);
+        run(&mut replay).failed().says(&["it is in the past"]);
     }
 
     #[peer_test]
     async fn an_unread_fault_is_one_warning() {
         let printed = run(&mut subject("reads_no_clock")).passed().text();
-        let doubts = [
-            WarningMessage::ClockNotRead(ANY.into()),
-            WarningMessage::FaultIdle(ANY.into()),
-        ];
-        assert_eq!(
-            doubts
-                .iter()
-                .map(|doubt| lines_like(&printed, doubt))
-                .sum::<usize>(),
-            1,
-            "{printed}"
-        );
+
+        let of_clock = lines_like(&printed, WarningMessage::ClockNotRead(ANY.into()));
+        let of_nemesis = lines_like(&printed, WarningMessage::FaultIdle(ANY.into()));
+        assert_eq!(of_clock + of_nemesis, 1, "{printed}");
     }
 
     /// The node reads no clock, so a clock fault would fail this strict test.
@@ -117,12 +117,12 @@ mod faults {
         run(&mut dumping(subject("fears_an_early_end"), &folder))
             .failed()
             .says(&["ended leases: 1"]);
+
         let [(bundle, _)] = bundles(&folder);
-        says(
-            text(bundle.join("schedule.txt")),
-            &["peer schedule 6\n", "skip_clock 1h"],
-        );
-        run(subject("fears_an_early_end").env("PEER_NEMESIS", bundle.join("schedule.txt")))
+        let schedule = bundle.join("schedule.txt");
+        says(text(&schedule), &["peer schedule 6\n", "skip_clock 1h"]);
+
+        run(subject("fears_an_early_end").env("PEER_NEMESIS", schedule))
             .failed()
             .says(&["ended leases: 1"]);
     }

@@ -5,30 +5,37 @@ use std::time::SystemTime;
 use peer::prelude::*;
 
 use crate::clocks::programs::{read_answer, start_shell};
-use crate::clocks::{HOUR, millis};
+use crate::clocks::{HOUR, unix_millis};
 
-pub const DATE: &str = "date '+= %s'";
+/// A shell command that answers with the time in seconds.
+pub const ANSWER_WITH_DATE: &str = "date '+= %s'";
 
-pub async fn assert_ahead(peer: &Peer) {
-    assert!(read_answer(peer).await[0] > millis(SystemTime::now() + HOUR / 2) / 1000);
+/// Asserts that the next answer is a time on a clock that was advanced by an hour.
+pub async fn assert_date_is_ahead(program: &Peer) {
+    let seconds = read_answer(program).await[0];
+    let in_half_an_hour = unix_millis(SystemTime::now() + HOUR / 2) / 1000;
+    assert!(seconds > in_half_an_hour, "{seconds} is not ahead");
 }
 
-/// Pauses the peer again and again, and finally kills it, while it executes programs.
+/// In each round, pauses a shell ten times and then kills it, while it executes programs.
 pub async fn disturb_execs(rounds: usize) -> peer::Result {
-    let peer = start_shell(&format!(
-        "read _; for _ in 1 2 3 4; do (while env -i {DATE}; do :; done; echo = 0) & done; wait"
-    ))
-    .await;
-    peer.clock().advance(HOUR).await?;
+    // If `date` fails, the answer 0 fails the test.
+    let job = format!("while env -i {ANSWER_WITH_DATE}; do :; done; echo = 0");
+    let script = format!("read _; for _ in 1 2 3 4; do ({job}) & done; wait");
+    let shell = start_shell(&script).await;
+    shell.clock().advance(HOUR).await?;
+
     for _ in 0..rounds {
-        peer.input("\n")?;
+        shell.input("\n")?;
         for _ in 0..10 {
-            assert_ahead(&peer).await;
-            peer.pause().await?;
-            peer.resume().await?;
+            assert_date_is_ahead(&shell).await;
+            shell.pause().await?;
+            shell.resume().await?;
         }
-        peer.kill().await?;
-        peer.restart().await?;
+        shell.kill().await?;
+        shell.restart().await?;
     }
-    Ok(peer.clock().heal().await?)
+
+    // This fails if a process has missed its clock.
+    Ok(shell.clock().heal().await?)
 }

@@ -23,8 +23,11 @@ const JOB_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of bytes in a reply.
 const REPLY_SIZE: usize = 2;
 
-/// Whether each job of this node has ended within its time-out.
-static OUTCOMES: Mutex<Vec<bool>> = Mutex::new(Vec::new());
+/// A patience that no busy machine exceeds.
+pub const LONG_PATIENCE: Duration = Duration::from_secs(8);
+
+/// The outcome of each job that this node has run.
+static OUTCOMES: Mutex<Vec<Outcome>> = Mutex::new(Vec::new());
 
 #[derive(Clone, Serialize, Deserialize)]
 pub enum Job {
@@ -36,6 +39,13 @@ pub enum Job {
     AskUdp(SocketAddr),
     /// Uses this much processor time.
     Compute(Duration),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Outcome {
+    Completed,
+    /// The job has timed out, or has had an error.
+    Failed,
 }
 
 /// Runs `job` after each `pause`.
@@ -50,15 +60,19 @@ pub async fn repeat_times(job: Job, pause: Duration, times: u32) {
         let mut kept_connection = None;
         for _ in 0..times {
             tokio::time::sleep(pause).await;
-            let result =
-                tokio::time::timeout(JOB_TIMEOUT, perform(&job, &mut kept_connection)).await;
-            OUTCOMES.lock().unwrap().push(matches!(result, Ok(Ok(()))));
+
+            let work = perform(&job, &mut kept_connection);
+            let outcome = match tokio::time::timeout(JOB_TIMEOUT, work).await {
+                Ok(Ok(())) => Outcome::Completed,
+                Ok(Err(_)) | Err(_) => Outcome::Failed,
+            };
+            OUTCOMES.lock().unwrap().push(outcome);
         }
     });
 }
 
 #[remote]
-pub fn outcomes() -> Vec<bool> {
+pub fn outcomes() -> Vec<Outcome> {
     OUTCOMES.lock().unwrap().clone()
 }
 
@@ -165,33 +179,29 @@ pub fn udp_server(address: SocketAddr, latency: Duration) -> SocketAddr {
     address
 }
 
-/// A patience that no busy machine exceeds.
-pub const LONG_PATIENCE: Duration = Duration::from_secs(8);
-
 /// Runs `job` each hour for three hours, in steps that its time-out limits.
 pub async fn outcomes_of_hourly(
     node: &Peer,
     job: Job,
     patience: Duration,
-) -> peer::Result<Vec<bool>> {
+) -> peer::Result<Vec<Outcome>> {
     node.call(repeat, (job, HOUR)).await?;
+
     let clocks = Clocks::of([node]).patience(patience);
     clocks.run_for(3 * HOUR + 30 * MINUTE).await?;
     Ok(node.call(outcomes, ()).await?)
 }
 
-pub async fn probe_over_link(nodes: &Nodes, delay: Duration) -> peer::Result<Vec<bool>> {
-    let address = (nodes[1].addr(0), Duration::ZERO);
-    let server = nodes[1].call(udp_server, address).await?;
+/// Starts two nodes in a network. For three hours, one sends an hourly request to the other.
+pub async fn outcomes_over_delayed_link(delay: Duration) -> peer::Result<Vec<Outcome>> {
+    let net = Net::create().await?;
+    let nodes = peer::cluster(2, [""; 0], |_| Ok(StartOptions::new().clock(true))).await?;
+
+    let address = nodes[1].addr(0);
+    let server = nodes[1].call(udp_server, (address, Duration::ZERO)).await?;
     nodes[0].call(repeat, (Job::AskUdp(server), HOUR)).await?;
 
-    let net = Net::current().unwrap();
     net.link(&nodes[0], &nodes[1]).delay(delay).await?;
-    Clocks::of(nodes).run_for(3 * HOUR + 30 * MINUTE).await?;
+    Clocks::of(&nodes).run_for(3 * HOUR + 30 * MINUTE).await?;
     Ok(nodes[0].call(outcomes, ()).await?)
-}
-
-pub async fn two_nodes_in_a_network() -> peer::Result<Nodes> {
-    Net::create().await?;
-    Ok(peer::cluster(2, [""; 0], |_| Ok(StartOptions::new().clock(true))).await?)
 }

@@ -4,44 +4,81 @@
     reason = "the sleeps belong to the programs under test"
 )]
 
-use std::sync::atomic::AtomicU32;
+use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Condvar, Mutex, mpsc};
 use std::thread;
 
 use peer::prelude::*;
+use serde::{Deserialize, Serialize};
 
 use crate::clocks::HOUR;
 
-static FIRED: AtomicU32 = AtomicU32::new(0);
+static FIRED: AtomicUsize = AtomicUsize::new(0);
 
-/// Replies before the timer of an hour has begun.
-#[remote]
-pub async fn start_timer(kind: u32) {
-    let runtime = tokio::runtime::Handle::current();
-    thread::spawn(move || {
-        let never = std::future::pending::<()>();
-        let own = || {
-            tokio::runtime::Builder::new_current_thread()
-                .enable_time()
-                .build()
-                .unwrap()
-        };
-        match kind {
-            0 => thread::sleep(HOUR),
-            1 => thread::park_timeout(HOUR),
-            2 => drop(mpsc::channel::<()>().1.recv_timeout(HOUR)),
-            3 => drop(Condvar::new().wait_timeout(Mutex::new(()).lock().unwrap(), HOUR)),
-            4 => runtime.block_on(async { tokio::time::sleep(HOUR).await }),
-            5 => drop(runtime.block_on(async { tokio::time::timeout(HOUR, never).await })),
-            _ => own().block_on(async { tokio::time::sleep(HOUR).await }),
+/// A way to wait for an hour.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub enum Timer {
+    Sleep,
+    Park,
+    Channel,
+    ConditionVariable,
+    TokioSleep,
+    TokioTimeout,
+    SleepInOwnRuntime,
+}
+
+impl Timer {
+    pub const ALL: [Self; 7] = [
+        Self::Sleep,
+        Self::Park,
+        Self::Channel,
+        Self::ConditionVariable,
+        Self::TokioSleep,
+        Self::TokioTimeout,
+        Self::SleepInOwnRuntime,
+    ];
+
+    fn wait(self, node_runtime: &tokio::runtime::Handle) {
+        match self {
+            Self::Sleep => thread::sleep(HOUR),
+            Self::Park => thread::park_timeout(HOUR),
+            Self::Channel => {
+                let (_sender, receiver) = mpsc::channel::<()>();
+                let _ = receiver.recv_timeout(HOUR);
+            }
+            Self::ConditionVariable => {
+                let mutex = Mutex::new(());
+                drop(Condvar::new().wait_timeout(mutex.lock().unwrap(), HOUR));
+            }
+            Self::TokioSleep => node_runtime.block_on(async { tokio::time::sleep(HOUR).await }),
+            Self::TokioTimeout => node_runtime.block_on(async {
+                let _ = tokio::time::timeout(HOUR, std::future::pending::<()>()).await;
+            }),
+            Self::SleepInOwnRuntime => {
+                let runtime = tokio::runtime::Builder::new_current_thread()
+                    .enable_time()
+                    .build()
+                    .unwrap();
+                runtime.block_on(async { tokio::time::sleep(HOUR).await });
+            }
         }
-        FIRED.fetch_add(1, SeqCst);
+    }
+}
+
+/// Starts a thread that waits for an hour. The reply may be sent before that wait has begun.
+#[remote]
+pub async fn start_timer(timer: Timer) {
+    let node_runtime = tokio::runtime::Handle::current();
+    thread::spawn(move || {
+        timer.wait(&node_runtime);
+        count_firing();
     });
 }
 
+/// Returns how many timers of this node have fired.
 #[remote]
-pub fn fired() -> u32 {
+pub fn fired() -> usize {
     FIRED.load(SeqCst)
 }
 
