@@ -2,11 +2,14 @@
 //! `incremental_syncs`.
 
 use std::fs::{self, File};
+use std::io;
 use std::os::unix::fs::FileExt;
+use std::thread;
 
 use peer::prelude::*;
 use support::DEADLINE;
-use support::disks::shell::{calls_script, run_script, run_script_or_skip, shell_options};
+use support::disks::calls_program::compile_calls;
+use support::disks::shell::{run_script, run_script_or_skip, shell_options};
 
 /// A shell with a file of 4 MiB that was synced often enough for incremental syncs to stop reading
 /// all of it.
@@ -18,29 +21,31 @@ async fn with_large_file(is_incremental: bool) -> Peer {
     shell
 }
 
+/// A script that overwrites two pages in the middle of the file.
+const OVERWRITE: &str = "dd if=/dev/urandom of=a bs=4096 seek=100 count=2 conv=notrunc";
+
 /// Syncs the file, overwrites a part of it, and checks that a power loss leaves exactly the synced
 /// bytes.
 async fn assert_saved(shell: &Peer, what: &str) -> peer::Result {
     let path = shell.priv_dir()?.join("a");
     run_script(shell, "sync a").await;
     let synced = fs::read(&path)?;
+
     run_script(shell, "printf unsynced 1<>a").await;
     let loss = shell.power_off().await?;
     assert!(fs::read(&path)? == synced, "{what}: {loss}");
     Ok(())
 }
 
-const WRITE: &str = "dd if=/dev/urandom of=a bs=4096 seek=100 count=2 conv=notrunc";
-
 #[peer_test]
 async fn every_kind_of_change_to_a_large_file_is_saved() -> peer::Result {
-    calls_script();
+    compile_calls();
     for script in [
-        WRITE,
+        OVERWRITE,
         "put a 1",
         "../calls MS_ASYNC",
         "../calls spliced",
-        &format!("{WRITE}; ../calls DONTNEED"),
+        &format!("{OVERWRITE}; ../calls DONTNEED"),
         "truncate -s 4000001 a; truncate -s 4M a",
         ": >a; truncate -s 4M a",
     ] {
@@ -55,10 +60,10 @@ async fn every_kind_of_change_to_a_large_file_is_saved() -> peer::Result {
 
 #[peer_test]
 async fn changes_that_only_some_file_systems_support_are_saved() -> peer::Result {
-    calls_script();
+    compile_calls();
     for script in [
         "../calls F_SETFL",
-        &format!("{WRITE} oflag=direct"),
+        &format!("{OVERWRITE} oflag=direct"),
         "fallocate --punch-hole -o 5000 -l 50000 a",
         "../calls MADV_REMOVE",
         "fallocate --zero-range -o 5000 -l 50000 a",
@@ -78,7 +83,7 @@ async fn an_incremental_sync_saves_a_change_after_another_process_has_flushed_or
 -> peer::Result {
     for evicts in [false, true] {
         let shell = with_large_file(true).await;
-        run_script(&shell, WRITE).await;
+        run_script(&shell, OVERWRITE).await;
         let file = File::open(shell.priv_dir()?.join("a"))?;
         file.sync_all()?;
         if evicts {
@@ -93,34 +98,34 @@ async fn an_incremental_sync_saves_a_change_after_another_process_has_flushed_or
 async fn by_default_a_change_is_saved_after_another_process_has_evicted_only_its_pages()
 -> peer::Result {
     let shell = with_large_file(false).await;
-    run_script(&shell, WRITE).await;
+    run_script(&shell, OVERWRITE).await;
+
     let file = File::open(shell.priv_dir()?.join("a"))?;
     file.sync_all()?;
     // The kernel evicts only whole groups of pages, so the range is wider than the write.
-    rustix::fs::fadvise(
-        &file,
-        0,
-        std::num::NonZero::new(1 << 19),
-        rustix::fs::Advice::DontNeed,
-    )?;
+    let length = std::num::NonZero::new(1 << 19);
+    rustix::fs::fadvise(&file, 0, length, rustix::fs::Advice::DontNeed)?;
+
     assert_saved(&shell, "after a partial eviction").await
 }
 
 #[peer_test]
 async fn a_sync_of_a_large_directory_saves_its_changed_names() -> peer::Result {
+    let script =
+        "touch $(seq 1000); sync . . . . . . . .; mv 1 renamed; rm 2; touch new; sync .; rm 3";
     for is_incremental in [false, true] {
         let shell = ct_peer!(shell_options().incremental_syncs(is_incremental)).await?;
-        run_script(
-            &shell,
-            "touch $(seq 1000); sync . . . . . . . .; mv 1 renamed; rm 2; touch new; sync .; rm 3",
-        )
-        .await;
+        run_script(&shell, script).await;
         shell.power_off().await?;
+
         let directory = shell.priv_dir()?;
-        let exist = ["1", "renamed", "2", "new", "3"].map(|name| directory.join(name).exists());
+        let survivors: Vec<_> = ["1", "renamed", "2", "new", "3"]
+            .into_iter()
+            .filter(|name| directory.join(name).exists())
+            .collect();
         assert_eq!(
-            exist,
-            [false, true, false, true, true],
+            survivors,
+            ["renamed", "new", "3"],
             "incremental: {is_incremental}"
         );
     }
@@ -130,21 +135,40 @@ async fn a_sync_of_a_large_directory_saves_its_changed_names() -> peer::Result {
 /// Overwrites and appends in one thread, while another one syncs.
 #[remote]
 fn write_beside_syncs() -> peer::Result {
+    const PAGE_SIZE: u64 = 4096;
+    const PAGES: u64 = 16_384;
+    // It is coprime to `PAGES`, so no page is overwritten twice, and a later write cannot make up
+    // for a missed one.
+    const STRIDE: u64 = 7919;
+
     let file = File::create("a")?;
-    file.write_all_at(&vec![1; 64 << 20], 0)?;
-    std::thread::scope(|threads| {
-        let syncs = threads.spawn(|| (0..40).try_for_each(|_| file.sync_data()));
-        // No page is overwritten twice, so a later write cannot make up for a missed one.
-        for n in (0..16_384).take_while(|_| !syncs.is_finished()) {
-            file.write_all_at(b"x", n * 7919 % 16_384 * 4096)?;
-            file.write_all_at(b"y", (64 << 20) + n)?;
+    let initial_length = PAGES * PAGE_SIZE;
+    file.write_all_at(&vec![1; initial_length as usize], 0)?;
+
+    thread::scope(|threads| {
+        let syncs = threads.spawn(|| -> io::Result<()> {
+            for _ in 0..40 {
+                file.sync_data()?;
+            }
+            Ok(())
+        });
+
+        for n in 0..PAGES {
+            if syncs.is_finished() {
+                break;
+            }
+            let page = n * STRIDE % PAGES;
+            file.write_all_at(b"x", page * PAGE_SIZE)?;
+            file.write_all_at(b"y", initial_length + n)?;
             #[expect(
                 clippy::disallowed_methods,
                 reason = "it spreads the writes over the syncs"
             )]
-            std::thread::sleep(Duration::from_micros(200));
+            thread::sleep(Duration::from_micros(200));
         }
-        Ok(syncs.join().unwrap().and(file.sync_data())?)
+
+        syncs.join().unwrap()?;
+        Ok(file.sync_data()?)
     })
 }
 
@@ -162,13 +186,17 @@ async fn writes_during_the_syncs_of_a_large_file_are_saved_by_the_next_one(
     Ok(())
 }
 
+/// Links many synced files into a directory, syncs only that directory, and removes it.
 #[remote]
 fn checkpoint(files: u32) -> peer::Result {
     fs::create_dir("checkpoint")?;
-    for name in (0..files).map(|number| number.to_string()) {
-        fs::write(&name, &name).and(File::open(&name)?.sync_all())?;
+    for number in 0..files {
+        let name = number.to_string();
+        fs::write(&name, &name)?;
+        File::open(&name)?.sync_all()?;
         fs::hard_link(&name, format!("checkpoint/{name}"))?;
     }
+
     File::open("checkpoint")?.sync_all()?;
     Ok(fs::remove_dir_all("checkpoint")?)
 }

@@ -1,7 +1,8 @@
 // Power loss and the other faults of a disk. `main.rs` includes this file in a group.
 //
 // `DISK_ROUNDS=100` cuts the power of each database that many times, and `DISK_SEED` selects other
-// moments. `DISK_STATES=5000` explores at least that many crash states of SQLite.
+// moments. They also apply to the tests of random changes. `DISK_STATES=5000` explores at least
+// that many crash states of SQLite.
 
 mod databases;
 mod dropped_pages;

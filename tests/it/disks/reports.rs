@@ -1,5 +1,7 @@
 //! What the report of a failed test says about disks.
 
+use std::path::Path;
+
 use peer::prelude::*;
 use support::disks::shell::shell_after;
 use support::outcomes::failed_result;
@@ -36,15 +38,14 @@ async fn a_traced_node_with_a_held_sync_has_a_crash_site() {
 
 #[peer_test]
 async fn a_power_loss_says_what_it_could_not_test() -> peer::Result {
-    says(
-        shell_after("put ../a 1").await.power_off().await?,
-        &["the node has no file in its directory"],
-    );
-    let loss = shell_after("printf 1 | dd of=a oflag=dsync; put a 2")
-        .await
-        .power_off()
-        .await?;
-    assert!(loss.had_files() && loss.exempt() == [std::path::Path::new("a")]);
+    let shell = shell_after("put ../a 1").await;
+    let loss = shell.power_off().await?;
+    says(loss, &["the node has no file in its directory"]);
+
+    let shell = shell_after("printf 1 | dd of=a oflag=dsync; put a 2").await;
+    let loss = shell.power_off().await?;
+    assert!(loss.had_files());
+    assert_eq!(loss.exempt(), [Path::new("a")]);
     says(
         loss,
         &["nothing lost, 1 file not tested", r#""a" was not tested"#],
@@ -54,18 +55,14 @@ async fn a_power_loss_says_what_it_could_not_test() -> peer::Result {
 
 #[peer_test]
 async fn a_power_loss_hides_no_crash() {
-    assert_eq!(
-        failed_result(&mut under_main!("crashes_before_a_power_loss"))["verdict"],
-        "crashed"
-    );
+    let result = failed_result(&mut under_main!("crashes_before_a_power_loss"));
+    assert_eq!(result["verdict"], "crashed");
 }
 
 #[peer_test]
 async fn a_deleted_file_reports_its_lost_truncation() -> peer::Result {
-    let loss = shell_after("put log 12345; sync log; truncate -s 2 log; rm log")
-        .await
-        .power_off()
-        .await?;
+    let shell = shell_after("put log 12345; sync log; truncate -s 2 log; rm log").await;
+    let loss = shell.power_off().await?;
     says(loss, &[r#""log" regained 3 truncated bytes and is back"#]);
     Ok(())
 }

@@ -2,18 +2,18 @@
 
 use std::fs::{self, File};
 use std::os::unix::fs::OpenOptionsExt;
+use std::thread;
 
 use peer::prelude::*;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use support::disks::shell::{
-    assert_survivors, calls_script, list_files, power_off_and_list, shell_after,
-};
+use support::disks::calls_program::{calls_script, compile_calls};
+use support::disks::shell::{assert_survivors, list_files, power_off_and_list, shell_after};
 use support::{DEADLINE, run, says, under_main};
 
 #[peer_test]
 async fn every_way_to_sync_is_seen() {
-    let script = calls_script();
-    let opens = [
+    compile_calls();
+    for way in [
         "O_SYNC",
         "O_DSYNC",
         "reopen",
@@ -21,18 +21,17 @@ async fn every_way_to_sync_is_seen() {
         "O_CREAT",
         "O_TMPFILE",
         "O_TMPFILE+O_SYNC",
-    ];
-    for way in opens
-        .iter()
-        .chain(&["RWF_DSYNC", "RWF_SYNC", "MS_SYNC", "aio_fsync", "aio_dsync"])
-    {
-        assert_survivors(&[(&format!("{script} {way}"), "a=new")]).await;
+        "RWF_DSYNC",
+        "RWF_SYNC",
+        "MS_SYNC",
+        "aio_fsync",
+        "aio_dsync",
+    ] {
+        assert_survivors(&calls_script(way), "a=new").await;
     }
-    assert_survivors(&[
-        ("printf 1 | dd of=$PWD/a oflag=dsync; put b 2", "a=1"),
-        ("ln -s a link; printf 1 | dd of=link oflag=sync", "a=1"),
-    ])
-    .await;
+
+    assert_survivors("printf 1 | dd of=$PWD/a oflag=dsync; put b 2", "a=1").await;
+    assert_survivors("ln -s a link; printf 1 | dd of=link oflag=sync", "a=1").await;
 }
 
 fn create_with_o_sync(name: &str) -> std::io::Result<File> {
@@ -44,7 +43,7 @@ fn create_with_o_sync(name: &str) -> std::io::Result<File> {
         .open(name)
 }
 
-/// Takes the name from each file as soon as `open` has returned.
+/// Removes each file as soon as `open` has returned.
 #[remote]
 fn open_and_unlink(names: Vec<String>) -> peer::Result {
     for name in names {
@@ -56,31 +55,32 @@ fn open_and_unlink(names: Vec<String>) -> peer::Result {
 
 #[peer_test(nodes = 1, disks)]
 async fn a_name_is_durable_when_an_open_with_o_sync_returns(nodes: Nodes) -> peer::Result {
-    let names = Vec::from_iter((100..300).map(|number| number.to_string()));
+    let names: Vec<_> = (100..300).map(|number| number.to_string()).collect();
+    let empty_files: Vec<_> = names.iter().map(|name| format!("{name}=")).collect();
+
     nodes[0]
-        .call(open_and_unlink, (names.clone(),))
+        .call(open_and_unlink, (names,))
         .timeout(DEADLINE)
         .await?;
-    assert_eq!(power_off_and_list(&nodes[0]).await, names.join("= ") + "=");
+    assert_eq!(power_off_and_list(&nodes[0]).await, empty_files.join(" "));
     Ok(())
 }
 
+/// Fails to create `a`, and then creates `b`.
 #[remote]
 fn open_without_a_free_descriptor() -> peer::Result {
     let limit = getrlimit(Resource::Nofile);
-    setrlimit(
-        Resource::Nofile,
-        Rlimit {
-            current: Some(0),
-            ..limit
-        },
-    )?;
-    assert_eq!(
-        create_with_o_sync("a").unwrap_err().raw_os_error(),
-        Some(libc::EMFILE)
-    );
+    let no_descriptors = Rlimit {
+        current: Some(0),
+        ..limit
+    };
+    setrlimit(Resource::Nofile, no_descriptors)?;
+    let error = create_with_o_sync("a").unwrap_err();
+    assert_eq!(error.raw_os_error(), Some(libc::EMFILE));
+
     setrlimit(Resource::Nofile, limit)?;
-    Ok(create_with_o_sync("b").map(drop)?)
+    create_with_o_sync("b")?;
+    Ok(())
 }
 
 #[peer_test(nodes = 1, disks)]
@@ -92,15 +92,15 @@ async fn a_failed_open_with_o_sync_leaves_no_file(nodes: Nodes) -> peer::Result 
 
 #[peer_test]
 async fn a_file_from_outside_keeps_what_it_has_synced() {
-    let script = calls_script();
+    compile_calls();
     for way in ["mapped_outside", "moved_in", "linked_in"] {
-        assert_survivors(&[(&format!("{script} {way}"), "a=new")]).await;
+        assert_survivors(&calls_script(way), "a=new").await;
     }
 }
 
 #[peer_test]
 async fn other_calls_sync_nothing() {
-    let script = calls_script();
+    compile_calls();
     for way in [
         "pwritev2",
         "MS_ASYNC",
@@ -109,16 +109,21 @@ async fn other_calls_sync_nothing() {
         "O_PATH",
         "io_uring",
     ] {
-        assert_survivors(&[(&format!("{script} {way}"), "a=old")]).await;
+        assert_survivors(&calls_script(way), "a=old").await;
     }
-    assert_survivors(&[(&format!("{script} reused_inode"), "a=")]).await;
+    assert_survivors(&calls_script("reused_inode"), "a=").await;
 }
 
 #[peer_test]
 async fn a_sync_that_cannot_be_inspected_is_not_lost() -> peer::Result {
-    let shell = shell_after(&format!("{} undumpable", calls_script())).await;
+    compile_calls();
+    let shell = shell_after(&calls_script("undumpable")).await;
+
     match shell.power_off().await {
-        Ok(_) => assert!(rustix::process::geteuid().is_root()),
+        Ok(_) => assert!(
+            rustix::process::geteuid().is_root(),
+            "only root can inspect that process"
+        ),
         Err(error) => says(
             error,
             &["cannot tell what the node has synced", "PR_SET_DUMPABLE"],
@@ -130,7 +135,9 @@ async fn a_sync_that_cannot_be_inspected_is_not_lost() -> peer::Result {
 
 #[peer_test]
 async fn a_sync_that_cannot_be_inspected_meets_the_fault() -> peer::Result {
-    let shell = shell_after(&format!("{} pwritev2", calls_script())).await;
+    compile_calls();
+    let shell = shell_after(&calls_script("pwritev2")).await;
+
     shell.disk().hold_syncs().await?;
     shell.input("../calls undumpable\n")?;
     shell.disk().held().await?;
@@ -139,57 +146,62 @@ async fn a_sync_that_cannot_be_inspected_meets_the_fault() -> peer::Result {
 
 #[peer_test]
 async fn a_file_that_gets_its_name_later_loses_what_it_has_not_synced() {
-    assert_survivors(&[
-        (&format!("{} footer", calls_script()), "a=new"),
-        (
-            "put ../x 1; sync ../x; put ../x 2; mv ../x a; sync .",
-            "a=1",
-        ),
-    ])
-    .await;
+    compile_calls();
+    assert_survivors(&calls_script("footer"), "a=new").await;
+
+    let moves_in = "put ../x 1; sync ../x; put ../x 2; mv ../x a; sync .";
+    assert_survivors(moves_in, "a=1").await;
 }
 
 #[peer_test]
 async fn a_power_loss_mentions_sync_file_range() -> peer::Result {
-    let script = format!("{} sync_file_range", calls_script());
-    let loss = shell_after(&script).await.power_off().await?;
+    compile_calls();
+    let script = calls_script("sync_file_range");
+
+    let shell = shell_after(&script).await;
+    let loss = shell.power_off().await?;
     assert_eq!(loss.bytes(), 3);
     says(loss, &[r#""a""#, "the node called `sync_file_range`"]);
-    let loss = shell_after(&format!("{script}; sync a; put a 1"))
-        .await
-        .power_off()
-        .await?;
+
+    // After a real sync, that call no longer explains a loss.
+    let shell = shell_after(&format!("{script}; sync a; put a 1")).await;
+    let loss = shell.power_off().await?;
     assert!(!loss.to_string().contains("sync_file_range"), "{loss}");
     Ok(())
 }
 
-/// Like Linux before 5.19, the filter refuses the flag that protects a suspended call from signals.
-#[peer_test]
-fn a_delayed_sync_returns_although_signals_restart_it() -> peer::Result {
+/// Like Linux before 5.19, it refuses the flag that protects a suspended call from signals.
+fn filter_of_an_old_kernel() -> peer::Result<seccompiler::BpfProgram> {
     use seccompiler::{
         SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter, SeccompRule,
     };
-    let flag = 1 << 5;
-    let rule = SeccompRule::new(vec![SeccompCondition::new(
-        1,
+
+    const FLAGS_ARGUMENT: u8 = 1;
+    const WAIT_KILLABLE_RECV: u64 = 1 << 5;
+
+    let has_flag = SeccompCondition::new(
+        FLAGS_ARGUMENT,
         SeccompCmpArgLen::Dword,
-        SeccompCmpOp::MaskedEq(flag),
-        flag,
-    )?])?;
-    let (rules, refuse) = (
-        [(libc::SYS_seccomp, vec![rule])].into(),
-        SeccompAction::Errno(libc::EINVAL as u32),
-    );
-    let filter: seccompiler::BpfProgram = SeccompFilter::new(
-        rules,
-        SeccompAction::Allow,
-        refuse,
-        std::env::consts::ARCH.try_into()?,
-    )?
-    .try_into()?;
-    let mut test = under_main!("delays_a_sync_under_a_timer");
-    let filtered =
-        std::thread::spawn(move || seccompiler::apply_filter(&filter).map(|()| run(&mut test)));
-    filtered.join().unwrap()?.passed();
+        SeccompCmpOp::MaskedEq(WAIT_KILLABLE_RECV),
+        WAIT_KILLABLE_RECV,
+    )?;
+    let rules = [(libc::SYS_seccomp, vec![SeccompRule::new(vec![has_flag])?])].into();
+    let refuse = SeccompAction::Errno(libc::EINVAL as u32);
+    let architecture = std::env::consts::ARCH.try_into()?;
+    let filter = SeccompFilter::new(rules, SeccompAction::Allow, refuse, architecture)?;
+    Ok(filter.try_into()?)
+}
+
+#[peer_test]
+fn a_delayed_sync_returns_although_signals_restart_it() -> peer::Result {
+    let filter = filter_of_an_old_kernel()?;
+    let mut subject = under_main!("delays_a_sync_under_a_timer");
+
+    // The filter applies only to this new thread, and to the process that it starts.
+    let filtered = thread::spawn(move || {
+        seccompiler::apply_filter(&filter).unwrap();
+        run(&mut subject)
+    });
+    filtered.join().unwrap().passed();
     Ok(())
 }

@@ -3,13 +3,14 @@
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
+use std::thread;
 
 use peer::prelude::*;
-use support::disks::shell::{power_off_and_list, run_script, shell_after};
+use support::disks::shell::{power_off_and_list, run_script, shell_after, start_shell};
 use support::{DEADLINE, says};
 
-/// A shell whose `sync` of `target` is held in the background.
-async fn holding(before: &str, target: &str) -> peer::Result<Peer> {
+/// Runs the script `before`, and then starts a `sync` of `target` that is held in the background.
+async fn shell_with_a_held_sync(before: &str, target: &str) -> peer::Result<Peer> {
     let shell = shell_after(before).await;
     shell.disk().hold_syncs().await?;
     run_script(&shell, &format!("sync {target} 2>/dev/null &")).await;
@@ -17,108 +18,139 @@ async fn holding(before: &str, target: &str) -> peer::Result<Peer> {
     Ok(shell)
 }
 
+/// Scripts that run before and during a held sync, and the files after a power loss.
+#[derive(Debug)]
+struct Case {
+    before: &'static str,
+    /// The arguments of `sync`.
+    synced: &'static str,
+    during: &'static str,
+    if_completed: &'static str,
+    if_unfinished: &'static str,
+}
+
+const CASES: &[Case] = &[
+    Case {
+        before: "put a 1",
+        synced: "a",
+        during: "put a 2",
+        if_completed: "a=1",
+        if_unfinished: "",
+    },
+    Case {
+        before: "put a 1; sync a; put a 2",
+        synced: "a",
+        during: ": >a",
+        if_completed: "a=12",
+        if_unfinished: "a=1",
+    },
+    Case {
+        before: "put a 1",
+        synced: "a",
+        during: "mv a b",
+        if_completed: "a=1",
+        if_unfinished: "",
+    },
+    Case {
+        before: "put a 1",
+        synced: "a",
+        during: "rm a",
+        if_completed: "a=1",
+        if_unfinished: "",
+    },
+    Case {
+        before: "put a 1; sync a; mv a b",
+        synced: ".",
+        during: "mv b c; put d 2",
+        if_completed: "b=1",
+        if_unfinished: "a=1",
+    },
+    Case {
+        before: "put a 1; put b 2; sync a b; rm a",
+        synced: ".",
+        during: "rm b",
+        if_completed: "b=2",
+        if_unfinished: "a=1 b=2",
+    },
+    Case {
+        before: "mkdir d; put d/a 1; sync d/a; rm -r d",
+        synced: ".",
+        during: "mkdir d",
+        if_completed: "",
+        if_unfinished: "d(a=1)",
+    },
+    Case {
+        before: "mkdir d; put d/a 1",
+        synced: "-f .",
+        during: "put d/a 2; put b 3",
+        if_completed: "d(a=1)",
+        if_unfinished: "",
+    },
+    Case {
+        before: "printf 1 | dd of=a oflag=sync; rm a",
+        synced: ".",
+        during: "true",
+        if_completed: "",
+        if_unfinished: "a=1",
+    },
+    Case {
+        before: "put a 1; sync a; put a 2",
+        synced: "a",
+        during: "printf 3 | dd of=b oflag=sync",
+        if_completed: "a=12 b=3",
+        if_unfinished: "a=1 b=3",
+    },
+];
+
 #[peer_test]
 async fn changes_during_a_sync_are_not_saved() -> peer::Result {
-    // The last two columns are what survives if the sync completes, and if it does not.
-    for (before, target, during, completed, unfinished) in [
-        ("put a 1", "a", "put a 2", "a=1", ""),
-        ("put a 1; sync a; put a 2", "a", ": >a", "a=12", "a=1"),
-        ("put a 1", "a", "mv a b", "a=1", ""),
-        ("put a 1", "a", "rm a", "a=1", ""),
-        (
-            "put a 1; sync a; mv a b",
-            ".",
-            "mv b c; put d 2",
-            "b=1",
-            "a=1",
-        ),
-        (
-            "put a 1; put b 2; sync a b; rm a",
-            ".",
-            "rm b",
-            "b=2",
-            "a=1 b=2",
-        ),
-        (
-            "mkdir d; put d/a 1; sync d/a; rm -r d",
-            ".",
-            "mkdir d",
-            "",
-            "d(a=1)",
-        ),
-        (
-            "mkdir d; put d/a 1",
-            "-f .",
-            "put d/a 2; put b 3",
-            "d(a=1)",
-            "",
-        ),
-        (
-            "printf 1 | dd of=a oflag=sync; rm a",
-            ".",
-            "true",
-            "",
-            "a=1",
-        ),
-        (
-            "put a 1; sync a; put a 2",
-            "a",
-            "printf 3 | dd of=b oflag=sync",
-            "a=12 b=3",
-            "a=1 b=3",
-        ),
-    ] {
-        for (completes, left) in [(true, completed), (false, unfinished)] {
-            let shell = holding(before, target).await?;
-            run_script(&shell, during).await;
-            if completes {
-                shell.disk().heal().await?;
-            }
-            assert_eq!(
-                power_off_and_list(&shell).await,
-                left,
-                "{before}; sync {target} & {during}"
-            );
-        }
+    for case in CASES {
+        let shell = shell_with_a_held_sync(case.before, case.synced).await?;
+        run_script(&shell, case.during).await;
+        shell.disk().heal().await?;
+        let files = power_off_and_list(&shell).await;
+        assert_eq!(files, case.if_completed, "{case:?}");
+
+        let shell = shell_with_a_held_sync(case.before, case.synced).await?;
+        run_script(&shell, case.during).await;
+        let files = power_off_and_list(&shell).await;
+        assert_eq!(files, case.if_unfinished, "{case:?}");
     }
     Ok(())
 }
 
 #[peer_test]
 async fn a_step_completes_exactly_one_sync() -> peer::Result {
-    let shell = shell_after("true").await;
-    says(
-        shell.disk().step().await.unwrap_err(),
-        &["step", "`hold_syncs`"],
-    );
+    let shell = start_shell().await;
+    let error = shell.disk().step().await.unwrap_err();
+    says(error, &["step", "`hold_syncs`"]);
+
     shell.disk().hold_syncs().await?;
     shell.input("while :; do put a 1; sync a; done\n")?;
     for _ in 0..100 {
         assert_eq!(shell.disk().step().await?, Path::new("a"));
     }
+
     shell.disk().held().await?;
-    assert_eq!(
-        power_off_and_list(&shell).await,
-        format!("a={}", "1".repeat(100))
-    );
+    let expected = format!("a={}", "1".repeat(100));
+    assert_eq!(power_off_and_list(&shell).await, expected);
     Ok(())
 }
 
 #[peer_test]
 async fn a_step_completes_the_oldest_sync() -> peer::Result {
-    let shell = holding("put a 1", "a").await?;
+    let shell = shell_with_a_held_sync("put a 1", "a").await?;
     run_script(&shell, "put a 2; mv a b; sync b &").await;
-    assert_eq!(
-        [shell.disk().step().await?, shell.disk().held().await?],
-        ["a", "b"].map(Path::new)
-    );
+
+    assert_eq!(shell.disk().step().await?, Path::new("a"));
+    assert_eq!(shell.disk().held().await?, Path::new("b"));
     assert_eq!(power_off_and_list(&shell).await, "a=1");
     Ok(())
 }
 
 #[peer_test]
 async fn a_sync_by_the_test_outlasts_a_held_sync() -> peer::Result {
-    let shell = holding("put a 1", "a").await?;
+    let shell = shell_with_a_held_sync("put a 1", "a").await?;
     run_script(&shell, "put a 2").await;
     shell.disk().sync().await?;
     assert_eq!(power_off_and_list(&shell).await, "a=12");
@@ -128,21 +160,24 @@ async fn a_sync_by_the_test_outlasts_a_held_sync() -> peer::Result {
 /// Overwrites the last byte of a large file as soon as another thread has entered its sync.
 #[remote]
 fn write_into_a_sync() -> peer::Result {
+    const LENGTH: usize = 32 << 20;
+
     let file = File::create("a")?;
-    file.write_all_at(&vec![1; 32 << 20], 0)?;
-    let (call, syncing) = (
-        fs::canonicalize("/proc/thread-self/syscall")?,
-        file.try_clone()?,
-    );
-    std::thread::spawn(move || {
-        while !fs::read_to_string(&call)
-            .unwrap()
-            .starts_with(&format!("{} ", libc::SYS_fsync))
-        {}
-        file.write_all_at(&[2], (32 << 20) - 1).unwrap();
+    file.write_all_at(&vec![1; LENGTH], 0)?;
+
+    let current_call = fs::canonicalize("/proc/thread-self/syscall")?;
+    let is_in_fsync = move || {
+        let call = fs::read_to_string(&current_call).unwrap();
+        call.starts_with(&format!("{} ", libc::SYS_fsync))
+    };
+    let writer = file.try_clone()?;
+    thread::spawn(move || {
+        while !is_in_fsync() {}
+        writer.write_all_at(&[2], LENGTH as u64 - 1).unwrap();
         println!("written");
     });
-    Ok(syncing.sync_all()?)
+
+    Ok(file.sync_all()?)
 }
 
 #[peer_test(nodes = 1, disks, fillable)]

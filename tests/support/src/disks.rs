@@ -1,4 +1,5 @@
 //! What the tests of disks share with their subjects.
 
+pub mod calls_program;
 pub mod shell;
 pub mod store;

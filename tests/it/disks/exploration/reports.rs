@@ -1,6 +1,7 @@
 //! What a test prints about its exploration, and how a failed crash state is replayed.
 
 use std::fs;
+use std::path::Path;
 
 use peer::prelude::*;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
@@ -20,32 +21,38 @@ async fn a_hang_is_reported_with_its_line() {
 
 #[peer_test]
 async fn the_bundle_has_the_state_and_a_command_that_replays_it() -> peer::Result {
-    // Without the variable of cargo, the command runs this executable directly.
-    let failed = run(under_main!("fails")
-        .env_remove("CARGO_PKG_NAME")
-        .env("PEER_DUMP_DIR", priv_dir()?))
-    .failed();
-    let replay = failed
-        .stdout
+    let dump_dir = priv_dir()?;
+    let mut first = under_main!("fails");
+    first.env("PEER_DUMP_DIR", &dump_dir);
+    // Without the variable of cargo, the printed command runs the executable directly.
+    first.env_remove("CARGO_PKG_NAME");
+    let report = run(&mut first).failed().stdout;
+    let replay_line = report
         .lines()
         .find_map(|line| line.trim().strip_prefix("replay: "))
         .unwrap();
+
     // The workload does not run again, so its fix changes nothing.
-    run(command("sh")
-        .args(["-c", replay])
+    let mut replay = command("sh");
+    replay
+        .args(["-c", replay_line])
         .env("FIXED", "1")
-        .env("PEER_DUMP_DIR", priv_dir()?))
-    .failed()
-    .says(&[LOST_PAGE, "a page is missing", "replayed"]);
-    let saved = std::path::Path::new(replay.split(['=', ' ']).nth(1).unwrap().trim_matches('\''));
-    let bytes = fs::read(saved.with_file_name("files/crash-state/db"))?;
-    assert_eq!(
-        Vec::from_iter(bytes.into_iter().step_by(PAGE)),
-        [2, 1, 1, 1, 2, 0, 2, 0, 0, 0]
-    );
-    run(under_main!("hangs").env("PEER_CRASH_STATE", saved))
+        .env("PEER_DUMP_DIR", &dump_dir);
+    run(&mut replay)
+        .failed()
+        .says(&[LOST_PAGE, "a page is missing", "replayed"]);
+
+    // The command begins with `PEER_CRASH_STATE=PATH`.
+    let first_value = replay_line.split(['=', ' ']).nth(1).unwrap();
+    let saved_state = Path::new(first_value.trim_matches('\''));
+    let bytes = fs::read(saved_state.with_file_name("files/crash-state/db"))?;
+    let first_byte_of_each_page: Vec<u8> = bytes.into_iter().step_by(PAGE).collect();
+    assert_eq!(first_byte_of_each_page, [2, 1, 1, 1, 2, 0, 2, 0, 0, 0]);
+
+    run(under_main!("hangs").env("PEER_CRASH_STATE", saved_state))
         .failed()
         .says(&["belongs to the test `disks::exploration::reports::fails`"]);
+
     run(under_main!("fails").env("FIXED", "1"))
         .passed()
         .says(&["checked 34 crash states of 7 syncs", "skipped 0"]);
@@ -59,6 +66,7 @@ async fn the_replay_of_a_state_says_that_its_secrets_are_masked() {
     run(first.env("DB_PASSWORD", "made-up-4711"))
         .failed()
         .says(&["secrets are masked"]);
+
     let [(bundle, _)] = bundles(&folder);
     let saved = fs::read(bundle.join("crash-state.bin")).unwrap();
     assert!(!String::from_utf8_lossy(&saved).contains("made-up"));
@@ -87,17 +95,11 @@ async fn the_caveats_and_leaks_of_a_check_are_printed() {
     let text = run(&mut under_main!("leaks_and_injects_in_vain"))
         .passed()
         .text();
-    says(&text, &["in a check of the exploration"]);
-    assert_ne!(
-        lines_like(
-            &text,
-            WarningMessage::NoSync {
-                node: ANY.into(),
-                fault: ANY.into()
-            }
-        ),
-        0,
-        "{text}"
-    );
-    says(&text, &[wording::LEAKED]);
+    says(&text, &["in a check of the exploration", wording::LEAKED]);
+
+    let fault_met_no_sync = WarningMessage::NoSync {
+        node: ANY.into(),
+        fault: ANY.into(),
+    };
+    assert_ne!(lines_like(&text, fault_met_no_sync), 0, "{text}");
 }

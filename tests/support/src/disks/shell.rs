@@ -1,4 +1,5 @@
-//! A shell on a disk. `sync FILE` calls `fsync`, and `put FILE TEXT` appends to a file.
+//! A shell on a disk. In its scripts, `sync FILE` calls `fsync`, and `put FILE TEXT` appends to a
+//! file.
 
 use std::fs;
 use std::path::Path;
@@ -7,8 +8,9 @@ use peer::exploration::{Acks, Coverage, CrashState, Exploration};
 use peer::prelude::*;
 
 use crate::installed::skip_unavailable;
-use crate::{DEADLINE, command, run};
+use crate::{DEADLINE, says};
 
+/// The options of a shell that runs each line of its input as a script, and prints its status.
 pub fn shell_options() -> StartOptions {
     let script = r#"put() { printf %s "$2" >>"$1"; }; while read -r line; do (set -e; eval "$line"); echo "status $?"; done"#;
     StartOptions::new()
@@ -18,21 +20,16 @@ pub fn shell_options() -> StartOptions {
         .disk(true)
 }
 
-/// Waits for the end of a script. The error is its output.
-pub async fn wait_for_script(shell: &Peer) -> Result<(), String> {
-    let mut output = String::new();
-    loop {
-        match shell.next_line().timeout(DEADLINE).await.unwrap().text() {
-            "status 0" => return Ok(()),
-            line if line.starts_with("status ") => return Err(output),
-            line => output += line,
-        }
-    }
+/// Starts a shell that has run no script.
+pub async fn start_shell() -> Peer {
+    ct_peer!(shell_options()).await.unwrap()
 }
 
-pub async fn try_script(shell: &Peer, script: &str) -> Result<(), String> {
-    shell.input(format!("{script}\n")).unwrap();
-    wait_for_script(shell).await
+/// Starts a shell, and runs a script in it.
+pub async fn shell_after(script: &str) -> Peer {
+    let shell = start_shell().await;
+    run_script(&shell, script).await;
+    shell
 }
 
 pub async fn run_script(shell: &Peer, script: &str) {
@@ -48,11 +45,28 @@ pub async fn run_script_or_skip(shell: &Peer, script: &str) {
     }
 }
 
-/// Starts a shell, and runs a script in it.
-pub async fn shell_after(script: &str) -> Peer {
-    let shell = ct_peer!(shell_options()).await.unwrap();
-    run_script(&shell, script).await;
-    shell
+/// Runs a script that may fail. The error is its output.
+pub async fn try_script(shell: &Peer, script: &str) -> Result<(), String> {
+    shell.input(format!("{script}\n")).unwrap();
+    wait_for_script(shell).await
+}
+
+/// Waits for the end of a script. The error is its output.
+pub async fn wait_for_script(shell: &Peer) -> Result<(), String> {
+    let mut output = String::new();
+    loop {
+        match shell.next_line().timeout(DEADLINE).await.unwrap().text() {
+            "status 0" => return Ok(()),
+            line if line.starts_with("status ") => return Err(output),
+            line => output += line,
+        }
+    }
+}
+
+/// Asserts that a script fails with the error of a failed sync.
+pub async fn assert_io_error(shell: &Peer, script: &str) {
+    let output = try_script(shell, script).await.expect_err(script);
+    says(output, &["Input/output error"]);
 }
 
 /// Cuts the power, and lists what is left.
@@ -61,45 +75,36 @@ pub async fn power_off_and_list(peer: &Peer) -> String {
     list_files(&peer.priv_dir().unwrap())
 }
 
-/// Checks what is left after each script.
-pub async fn assert_survivors(cases: &[(&str, &str)]) {
-    for (script, left) in cases {
-        assert_eq!(
-            power_off_and_list(&shell_after(script).await).await,
-            *left,
-            "{script}"
-        );
-    }
+/// Runs a script in a new shell, and asserts that a power loss then leaves `expected`, in the
+/// format of [`list_files`].
+pub async fn assert_survivors(script: &str, expected: &str) {
+    let shell = shell_after(script).await;
+    assert_eq!(power_off_and_list(&shell).await, expected, "{script}");
 }
 
 /// Describes a directory as `file=text link->target directory(..) other`.
 pub fn list_files(directory: &Path) -> String {
-    let describe = |entry: fs::DirEntry| {
-        let (name, path) = (entry.file_name().display().to_string(), entry.path());
-        match entry.file_type().unwrap() {
-            kind if kind.is_dir() => format!("{name}({})", list_files(&path)),
-            kind if kind.is_symlink() => format!("{name}->{}", path.read_link().unwrap().display()),
-            kind if kind.is_file() => format!("{name}={}", fs::read_to_string(path).unwrap()),
-            _ => name,
-        }
-    };
     let mut entries: Vec<_> = fs::read_dir(directory)
         .unwrap()
-        .map(Result::unwrap)
-        .map(describe)
+        .map(|entry| describe_entry(&entry.unwrap()))
         .collect();
     entries.sort();
     entries.join(" ")
 }
 
-/// Compiles the program. Returns a script that lacks only its argument.
-pub fn calls_script() -> String {
-    let (program, source) = (
-        priv_dir().unwrap().join("calls"),
-        crate::root().join("tests/fixtures/programs/disks/calls.c"),
-    );
-    run(command("cc").arg("-o").args([program, source])).passed();
-    "put a old; sync a; ../calls".to_owned()
+fn describe_entry(entry: &fs::DirEntry) -> String {
+    let name = entry.file_name().display().to_string();
+    let path = entry.path();
+    let kind = entry.file_type().unwrap();
+    if kind.is_dir() {
+        format!("{name}({})", list_files(&path))
+    } else if kind.is_symlink() {
+        format!("{name}->{}", path.read_link().unwrap().display())
+    } else if kind.is_file() {
+        format!("{name}={}", fs::read_to_string(path).unwrap())
+    } else {
+        name
+    }
 }
 
 /// Explores a script, which is acknowledged as a whole.
@@ -107,7 +112,7 @@ pub async fn explore_script(
     script: &str,
     check: impl AsyncFn(CrashState<()>) -> peer::Result,
 ) -> peer::Result<Coverage> {
-    let shell = shell_after("true").await;
+    let shell = start_shell().await;
     let workload = async |acks: Acks<()>| {
         run_script(&shell, script).await;
         acks.record(());
