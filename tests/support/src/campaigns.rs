@@ -1,4 +1,4 @@
-//! Runs the campaigns of `tests/suites/network/campaign.rs`, and reads their summaries.
+//! Runs the campaigns of `tests/fixtures/under_main/nemesis/campaigns.rs`, and reads their summaries.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -47,7 +47,11 @@ fn interrupt_after_shrinking(mut runner: Command, folder: &Folder) -> Ran {
         .env("PEER_CAMPAIGN", "1 h")
         .env("XDG_RUNTIME_DIR", folder.path(""))
         .env("PEER_JOBS", "2");
-    let run = start(dumping(runner, folder), &["campaign::forgetful"], None);
+    let run = start(
+        dumping(runner, folder),
+        &["nemesis::campaigns::forgetful"],
+        None,
+    );
 
     let is_shrunk = async || {
         summary(folder).is_some_and(|(_, summary)| summary["findings"][0]["shrunk"]["runs"] == 10)

@@ -65,7 +65,10 @@ pub fn crash_states(input: &[u8]) -> bool {
 /// Returns one saved history for each checker.
 #[cfg(test)]
 pub(super) fn saved_histories() -> Vec<Vec<u8>> {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/nemesis/pinned");
+    let folder = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../tests/it/histories/pinned"
+    );
     ["registers", "key_value", "set", "lists", "log"]
         .map(|name| std::fs::read(format!("{folder}/{name}.bin")).expect("a sample"))
         .into()

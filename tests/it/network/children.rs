@@ -1,0 +1,118 @@
+//! Child processes of the test as clients: with event loops, with signals, and with memory that the
+//! test may not read.
+
+use peer::Net;
+use peer::prelude::*;
+use seccompiler::{
+    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
+    SeccompRule,
+};
+use support::installed::installed;
+use support::*;
+
+use support::traffic::*;
+
+/// Creates a network with one node, and runs a function of `children.py` against it.
+async fn run_client(name: &str) -> peer::Result {
+    let python = installed("python3", "python3");
+    Net::create().await?;
+    let node = ct_peer!().await?;
+    serving(node.clone(), 0).await?;
+    let arguments = [name.to_owned(), node.ip().to_string(), ECHO.to_string()];
+    run(command(python)
+        .args(["-c", include_str!("children.py")])
+        .args(arguments))
+    .passed();
+    Ok(())
+}
+
+/// Makes a system call fail on this thread, and on the threads that it starts.
+fn refuse(call: i64, rules: Vec<SeccompRule>, errno: i32) -> peer::Result {
+    let (refuse, architecture) = (
+        SeccompAction::Errno(errno as u32),
+        std::env::consts::ARCH.try_into()?,
+    );
+    let filter = SeccompFilter::new(
+        [(call, rules)].into(),
+        SeccompAction::Allow,
+        refuse,
+        architecture,
+    )?;
+    Ok(seccompiler::apply_filter(&BpfProgram::try_from(filter)?)?)
+}
+
+/// Runs a client whose packets a bug could send out of the machine. Its origin has no route out,
+/// may trace only what an ordinary user may, and lacks the system calls `missing`.
+async fn run_without_a_route(name: &str, missing: &[i64]) -> peer::Result {
+    installed("python3", "python3");
+    installed("ip", "iproute2");
+    let origin =
+        super::machines::origin_after("ip link set lo up", "setpriv --bounding-set=-sys_ptrace")
+            .await?;
+    Ok(origin
+        .call(run_on_one_thread, (name.to_owned(), missing.to_vec()))
+        .timeout(DEADLINE)
+        .await?)
+}
+
+#[remote]
+fn run_on_one_thread(name: String, missing: Vec<i64>) -> peer::Result {
+    missing
+        .into_iter()
+        .try_for_each(|call| refuse(call, Vec::new(), libc::ENOSYS))?;
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?
+        .block_on(run_client(&name))
+}
+
+#[peer_test]
+async fn asyncio_receives_datagrams() -> peer::Result {
+    run_client("asyncio_datagram").await
+}
+
+#[peer_test]
+async fn duplicates_and_epoll_registrations_move_with_a_socket() -> peer::Result {
+    run_client("registered_first").await
+}
+
+#[peer_test]
+async fn an_epoll_instance_is_found_among_many_descriptors() -> peer::Result {
+    run_client("many_descriptors").await
+}
+
+#[peer_test]
+async fn sockets_move_on_a_kernel_without_optional_system_calls() -> peer::Result {
+    run_without_a_route(
+        "registered_first",
+        &[libc::SYS_kcmp, libc::SYS_process_vm_readv],
+    )
+    .await
+}
+
+#[peer_test]
+async fn calls_that_signals_restart_succeed() -> peer::Result {
+    run_client("restarted_by_signals").await
+}
+
+#[peer_test]
+async fn calls_that_signals_restart_succeed_before_linux_5_19() -> peer::Result {
+    let flag = libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
+    let has_flag = SeccompCondition::new(
+        1,
+        SeccompCmpArgLen::Dword,
+        SeccompCmpOp::MaskedEq(flag),
+        flag,
+    )?;
+    refuse(
+        libc::SYS_seccomp,
+        vec![SeccompRule::new(vec![has_flag])?],
+        libc::EINVAL,
+    )?;
+    run_client("restarted_by_signals").await
+}
+
+#[peer_test]
+async fn a_child_that_is_not_dumpable_is_refused() -> peer::Result {
+    run_without_a_route("not_dumpable", &[]).await
+}
