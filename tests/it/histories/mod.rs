@@ -1,8 +1,12 @@
-//! Workloads, and the checks of what their clients saw.
+//! Workloads, and the checks of what their clients saw. `tests/porcupine` compares the verdicts
+//! with those of another checker.
 
 mod etcd;
+mod final_phase;
 mod future_sizes;
 mod page;
+mod reports;
 mod saved;
+mod vacuous;
 mod verdicts;
 mod workloads;

@@ -2,6 +2,8 @@
 //! again.
 
 use std::future::ready;
+use std::io::ErrorKind;
+use std::path::PathBuf;
 
 use peer::history::{
     Checker, History, Isolation, KeyValue, Lists, Log, RegisterInput, Registers, RequestError, Set,
@@ -12,16 +14,23 @@ use support::{root, says};
 
 use support::histories::{explanation, reply};
 
-fn is_the_same_when_loaded<C: Checker>(history: &History<C>, name: &str) -> peer::Result {
-    let (saved, pinned) = (
-        priv_dir()?.join(name),
-        root().join("tests/it/histories/pinned").join(name),
-    );
+fn pinned_file(name: &str) -> PathBuf {
+    root().join("tests/it/histories/pinned").join(name)
+}
+
+/// Checks that the history has the same explanation after it is saved and loaded, and that the
+/// pinned file with this name has that explanation, too.
+fn check_saved_and_pinned<C: Checker>(history: &History<C>, name: &str) -> peer::Result {
+    let saved = priv_dir()?.join(name);
     history.save(&saved)?;
-    for path in [saved, pinned] {
+
+    for file in [saved, pinned_file(name)] {
+        let loaded = History::<C>::load(&file)?;
         assert_eq!(
-            explanation(&History::<C>::load(path)?),
-            explanation(history)
+            explanation(&loaded),
+            explanation(history),
+            "{}",
+            file.display()
         );
     }
     Ok(())
@@ -38,29 +47,31 @@ async fn registers_are_checked_again() -> peer::Result {
     client.invoke("é", RegisterInput::Write(2)).fail("refused");
     client.read("é", reply(None)).await;
     history.check().await?;
+
     client.read("é", reply(Some(2))).await;
-    is_the_same_when_loaded(&history, "registers.bin")
+    check_saved_and_pinned(&history, "registers.bin")
 }
 
 #[peer_test]
 async fn stores_and_sets_are_checked_again() -> peer::Result {
-    let (store, set) = (History::<KeyValue>::new(), History::<Set<u64>>::new());
+    let store = History::<KeyValue>::new();
     store.client(0).put("x", "a", reply(())).await;
     store.client(1).append("x", "b\n", reply(())).await;
     store.client(2).get("x", reply("a".to_owned())).await;
+    check_saved_and_pinned(&store, "key_value.bin")?;
+
+    let set = History::<Set<u64>>::new();
     set.client(0).add("s", 1, reply(())).await;
     set.client(0).read("s", reply(vec![1, 2])).await;
-    is_the_same_when_loaded(&store, "key_value.bin")?;
-    is_the_same_when_loaded(&set, "set.bin")
+    check_saved_and_pinned(&set, "set.bin")
 }
 
 #[peer_test]
 async fn transactions_keep_their_level() -> peer::Result {
     let history = History::<Lists>::new().isolation(Isolation::StrictSerializable);
-    let (client, [read, append]) = (
-        history.client(0),
-        [[Step::Read("x".into())], [Step::Append("x".into(), 1)]],
-    );
+    let client = history.client(0);
+    let read = [Step::Read("x".into())];
+    let append = [Step::Append("x".into(), 1)];
     client
         .transact(&append, ready(Err(RequestError::aborted("conflict"))))
         .await;
@@ -71,11 +82,11 @@ async fn transactions_keep_their_level() -> peer::Result {
             client.transact(&read, ready(Ok(vec![vec![1]]))).await
         })
         .await?;
-    assert_eq!(
-        history.clone().isolation(Isolation::Serializable).verdict(),
-        Verdict::Valid
-    );
-    is_the_same_when_loaded(&history, "lists.bin")
+
+    // The stale read violates only the strict level, so a file that lost it would load as valid.
+    let serializable = history.clone().isolation(Isolation::Serializable);
+    assert_eq!(serializable.verdict(), Verdict::Valid);
+    check_saved_and_pinned(&history, "lists.bin")
 }
 
 #[peer_test]
@@ -88,51 +99,47 @@ async fn logs_keep_their_option_and_their_final_reads() -> peer::Result {
         .poll("x", 1, reply(vec![(1, 7), (2, 7)]))
         .await;
     history.client(0).append("y", 9, reply(Some(1))).await;
-    let records = |rank, key: &str| {
-        if key == "x" {
-            vec![(1, 7), (2, 7), (3, 8)]
-        } else {
-            vec![(1, 9); rank]
-        }
+
+    // Client 0 misses the record of "y".
+    let records = |rank, key: &str| match (rank, key) {
+        (_, "x") => vec![(1, 7), (2, 7), (3, 8)],
+        (0, _) => vec![],
+        _ => vec![(1, 9)],
     };
     history
         .finally(2, async |client, key| {
             client.read(key, reply(records(client.rank(), key))).await
         })
         .await?;
+
     let lines = explanation(&history);
-    assert!(
-        lines[0].contains("\"y\"") && lines[2].contains("append 9"),
-        "{lines:?}"
-    );
-    is_the_same_when_loaded(&history, "log.bin")
+    says(&lines[0], &["\"y\""]);
+    says(&lines[2], &["append 9"]);
+    check_saved_and_pinned(&history, "log.bin")
 }
 
 #[peer_test]
 async fn other_files_are_refused() -> peer::Result {
-    let (path, whole) = (
-        priv_dir()?.join("saved"),
-        std::fs::read(root().join("tests/it/histories/pinned/key_value.bin"))?,
+    let file = priv_dir()?.join("saved");
+    let load_error = |bytes: &[u8]| {
+        std::fs::write(&file, bytes).unwrap();
+        let error = History::<KeyValue>::load(&file).unwrap_err();
+        says(&error, &[file.to_str().unwrap()]);
+        error
+    };
+
+    says(load_error(b"0.1s client 0"), &["not a saved history"]);
+    says(load_error(b"peer history 3\n"), &["version"]);
+
+    let mut truncated = std::fs::read(pinned_file("key_value.bin"))?;
+    truncated.pop();
+    assert_eq!(load_error(&truncated).kind(), ErrorKind::InvalidData);
+
+    let of_another_checker = std::fs::read(pinned_file("set.bin"))?;
+    assert_eq!(
+        load_error(&of_another_checker).kind(),
+        ErrorKind::InvalidData
     );
-    for (bytes, why) in [
-        (&b"0.1s client 0"[..], "not a saved history"),
-        (b"peer history 3\n", "version"),
-    ] {
-        std::fs::write(&path, bytes)?;
-        says(
-            History::<KeyValue>::load(&path).unwrap_err(),
-            &[&path.display().to_string(), why],
-        );
-    }
-    for bytes in [
-        &whole[..whole.len() - 1],
-        &std::fs::read(root().join("tests/it/histories/pinned/set.bin"))?,
-    ] {
-        std::fs::write(&path, bytes)?;
-        let error = History::<KeyValue>::load(&path).unwrap_err();
-        assert_eq!(error.kind(), std::io::ErrorKind::InvalidData);
-        says(error, &[&path.display().to_string()]);
-    }
     Ok(())
 }
 
@@ -140,9 +147,8 @@ async fn other_files_are_refused() -> peer::Result {
 async fn a_value_that_would_load_as_another_one_is_refused() -> peer::Result {
     let history = History::<Registers<Option<Option<u64>>>>::new();
     history.client(0).write("x", Some(None), reply(())).await;
-    says(
-        history.save(priv_dir()?.join("saved")).unwrap_err(),
-        &["Some(None)", "another operation"],
-    );
+
+    let error = history.save(priv_dir()?.join("saved")).unwrap_err();
+    says(error, &["Some(None)", "another operation"]);
     Ok(())
 }

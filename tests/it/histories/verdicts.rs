@@ -4,23 +4,10 @@ use std::future::{pending, ready};
 
 use peer::history::RegisterInput::{Read, Write};
 use peer::history::RegisterOutput::{Done, Empty, Value};
-use peer::history::{Checker, History, KeyValue, Model, Registers, Set, SetInput, Verdict};
+use peer::history::{History, KeyValue, Model, Registers, Set, SetInput, Verdict};
 use peer::prelude::*;
 use support::histories::{explanation, reply};
-use support::says;
-
-/// Asserts that the check fails because the history is vacuous, with all of `parts` in its
-/// explanation.
-async fn is_vacuous<C: Checker>(history: &History<C>, parts: &[&str]) {
-    let Verdict::Vacuous(why) = history.verdict() else {
-        panic!("{:?}", history.verdict())
-    };
-    says(&why, parts);
-    says(
-        history.check().await.unwrap_err(),
-        &Vec::from_iter(why.lines()),
-    );
-}
+use support::{DEADLINE, says};
 
 #[peer_test]
 async fn a_stale_read_is_explained_by_three_operations() {
@@ -34,6 +21,7 @@ async fn a_stale_read_is_explained_by_three_operations() {
         history.client(1).write("y", 98, reply(())).await;
     }
     history.client(1).read("x", reply(Some(98))).await;
+
     let expected = [
         "client 0 write 98 the last write of that value",
         "client 0 write 99 the last acknowledged change",
@@ -43,6 +31,7 @@ async fn a_stale_read_is_explained_by_three_operations() {
     assert_eq!(lines[0], "key \"x\" is not linearizable");
     says(&lines[1], &["3", "201"]);
     assert_eq!(lines[2..], expected);
+
     let failure = history.check().await.unwrap_err();
     assert_eq!(failure.location().line(), line!() - 1);
 }
@@ -52,13 +41,16 @@ async fn an_unknown_write_may_take_effect_late_but_a_failed_one_never() {
     let history = History::<Registers<u64>>::new().timeout(Duration::ZERO);
     let client = history.client(0);
     assert_eq!(client.write("x", 1, pending::<peer::Result>()).await, None);
+    // The outcome of a dropped operation is unknown, too.
     drop(client.invoke("x", Write(2)));
     client.invoke("x", Write(3)).fail("refused");
     client.invoke("y", Write(4)).ok(Done);
-    [Empty, Value(2), Value(1)]
-        .into_iter()
-        .for_each(|output| client.invoke("x", Read).ok(output));
+
+    for output in [Empty, Value(2), Value(1)] {
+        client.invoke("x", Read).ok(output);
+    }
     assert_eq!(history.verdict(), Verdict::Valid);
+
     client.invoke("x", Read).ok(Value(3));
     says(&explanation(&history)[4], &["client 0 write 3", "refused"]);
 }
@@ -91,10 +83,13 @@ async fn a_set_neither_loses_nor_invents_elements() -> peer::Result {
     client.invoke("s", SetInput::Add(3)).fail("full");
     assert!(matches!(history.verdict(), Verdict::Undecided(_)));
     says(history.check().await.unwrap_err(), &["history.finally"]);
+
     client.read("s", reply(vec![2])).await;
     says(&explanation(&history)[2], &["client 0 add 1"]);
+
     client.read("s", reply(vec![2, 1, 1])).await;
     history.check().await?;
+
     client.read("s", reply(vec![1, 3, 4])).await;
     client.add("s", 4, reply(())).await;
     says(
@@ -113,28 +108,35 @@ impl Model for Stack {
     type Output = Option<u8>;
 
     fn apply(&mut self, input: &Option<u8>) -> Option<u8> {
-        self.0.extend(input);
-        if input.is_none() { self.0.pop() } else { None }
+        match input {
+            Some(value) => {
+                self.0.push(*value);
+                None
+            }
+            None => self.0.pop(),
+        }
     }
 }
 
-/// Concurrent pushes, and a pop of another value.
-fn impossible_pop(history: &History<Stack>, key: &str, pushes: u8) {
-    let open: Vec<_> = (0..pushes)
-        .map(|value| history.client(value.into()).invoke(key, Some(value)))
-        .collect();
-    open.into_iter().for_each(|push| push.ok(None));
+/// Records concurrent pushes, and then a pop of another value. To refute that pop, the checker must
+/// try every order of the pushes.
+fn record_impossible_pop(history: &History<Stack>, key: &str, pushes: u8) {
+    let mut open_pushes = Vec::new();
+    for value in 0..pushes {
+        open_pushes.push(history.client(value.into()).invoke(key, Some(value)));
+    }
+    for push in open_pushes {
+        push.ok(None);
+    }
     history.client(0).invoke(key, None).ok(Some(99));
 }
 
 #[peer_test]
 async fn a_search_past_a_limit_fails_as_undecided() {
-    let (small, short) = (
-        History::new().memory_limit(1 << 20),
-        History::new().time_limit(Duration::from_millis(50)),
-    );
+    let small = History::new().memory_limit(1 << 20);
+    let short = History::new().time_limit(Duration::from_millis(50));
     for (history, limit) in [(small, "`memory_limit`"), (short, "`time_limit`")] {
-        impossible_pop(&history, "hard", 30);
+        record_impossible_pop(&history, "hard", 30);
         assert!(matches!(history.verdict(), Verdict::Undecided(_)));
         says(history.check().await.unwrap_err(), &["\"hard\"", limit]);
     }
@@ -154,12 +156,11 @@ async fn is_decided_in_a_nanosecond() -> bool {
 async fn the_timetrap_factor_multiplies_the_time_limit() -> peer::Result {
     for (factor, expected) in [("1", false), ("1e11", true)] {
         let node = ct_peer!(StartOptions::new().env_var("PEER_TIMETRAP_FACTOR", factor)).await?;
-        assert_eq!(
-            node.call(is_decided_in_a_nanosecond, ())
-                .timeout(support::DEADLINE)
-                .await?,
-            expected
-        );
+        let is_decided = node
+            .call(is_decided_in_a_nanosecond, ())
+            .timeout(DEADLINE)
+            .await?;
+        assert_eq!(is_decided, expected, "with the factor {factor}");
     }
     Ok(())
 }
@@ -167,58 +168,10 @@ async fn the_timetrap_factor_multiplies_the_time_limit() -> peer::Result {
 #[peer_test]
 async fn a_hard_key_does_not_hide_a_wrong_reply() {
     let history = History::new().memory_limit(usize::MAX);
-    impossible_pop(&history, "hard", 30);
-    impossible_pop(&history, "easy", 2);
+    record_impossible_pop(&history, "hard", 30);
+    record_impossible_pop(&history, "easy", 2);
     says(
         explanation(&history).join("\n"),
         &["key \"easy\"", "the model returns Some(0) or Some(1)"],
     );
-}
-
-#[peer_test]
-async fn a_history_with_hardly_any_success_fails() {
-    let history = History::<Registers<u64>>::new();
-    is_vacuous(&history, &[]).await;
-    history.client(0).invoke("x", Read).ok(Empty);
-    (0..29).for_each(|_| history.client(0).invoke("x", Read).unknown("404"));
-    is_vacuous(&history, &["1 of 30", "404"]).await;
-    (0..100).for_each(|value| history.client(0).invoke("x", Write(value)).ok(Done));
-    is_vacuous(&history, &["30 operations of one kind"]).await;
-}
-
-#[peer_test]
-async fn a_history_without_a_read_fails() {
-    let history = History::<Registers<u64>>::new();
-    history.client(0).write("x", 1, reply(())).await;
-    is_vacuous(&history, &[]).await;
-}
-
-/// Its input is a tuple, so all operations have one discriminant. Adding 0 reads.
-#[derive(Clone, Default, PartialEq, Eq, Hash)]
-struct Counter(u64);
-
-impl Model for Counter {
-    type Input = (u64,);
-    type Output = Option<u64>;
-
-    fn apply(&mut self, (amount,): &(u64,)) -> Option<u64> {
-        self.0 += amount;
-        (*amount == 0).then_some(self.0)
-    }
-
-    fn is_read(input: &(u64,)) -> bool {
-        input.0 == 0
-    }
-}
-
-#[peer_test]
-async fn a_model_whose_reads_fail_proves_nothing() {
-    let history = History::<Counter>::new();
-    (0..100).for_each(|_| history.client(0).invoke("x", (1,)).ok(None));
-    history.client(0).invoke("x", (0,)).unknown("timed out");
-    is_vacuous(&history, &[]).await;
-    history.client(0).invoke("x", (0,)).ok(Some(100));
-    assert_eq!(history.verdict(), Verdict::Valid);
-    (0..30).for_each(|_| history.client(0).invoke("x", (0,)).unknown("timed out"));
-    is_vacuous(&history, &[" 32 "]).await;
 }

@@ -1,13 +1,15 @@
-//! Random faults, schedules and campaigns.
+//! The nemesis: random faults, schedules and campaigns. `examples/raft` tests it on planted bugs.
 
 mod campaigns;
-mod custom;
+mod custom_faults;
+mod damaged_files;
+pub(crate) mod failed_run;
 mod faults;
-mod files;
-mod lanes;
+mod mistakes;
 mod network;
-mod network_sides;
+mod overlaps;
 mod recovery;
-mod reports;
+mod replay;
 mod roles;
+mod shrinking;
 mod triggers;

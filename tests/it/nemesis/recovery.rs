@@ -5,11 +5,67 @@ use std::future::{pending, ready};
 
 use peer::history::{History, Model, Registers};
 use peer::prelude::*;
+use support::histories::{explanation, reply};
 use support::outcomes::assert_stall;
-use support::{SHORT, run, says, under_main, until};
-
-use support::histories::explanation;
 use support::schedules::playing;
+use support::{SHORT, run, says, under_main, until, wording};
+
+/// A workload whose reads succeed until the node is restarted, and then fail with "no quorum".
+pub(super) fn clients_that_fail_after_a_restart(
+    history: &History<Registers<u64>>,
+    node: &Peer,
+) -> impl Future<Output = peer::Result> {
+    let first_pid = node.os_pid();
+    history.clients(20, async move |client| {
+        let answer = if node.os_pid() == first_pid {
+            Ok(None)
+        } else {
+            Err("no quorum")
+        };
+        client.read("x", ready(answer)).await;
+    })
+}
+
+/// Runs a nemesis that stalls because no node has the role `leader`, and returns its failure.
+async fn stall_without_a_leader(nodes: &[Peer]) -> peer::Failure {
+    playing(nodes, "kill leader for 1ms")
+        .role("leader", || ready(None::<Peer>))
+        .recovery(SHORT)
+        .run(Duration::ZERO, pending())
+        .await
+        .unwrap_err()
+}
+
+#[peer_test(nodes = 1)]
+async fn a_cluster_that_does_not_recover_fails(nodes: Nodes) {
+    let history = History::new();
+    let workload = clients_that_fail_after_a_restart(&history, &nodes[0]);
+    let nemesis = playing(&nodes, "kill 0 for 1ms").recovery(Duration::from_secs(2));
+
+    let failure = nemesis.run(Duration::ZERO, workload).await.unwrap_err();
+    assert_stall(
+        &failure,
+        &[
+            wording::NO_SUCCESS,
+            " within 2s, after `kill 0 for 1ms` had ended",
+            "no quorum",
+        ],
+    );
+}
+
+#[peer_test(nodes = 1)]
+async fn without_progress_faults_follow_each_other_and_only_the_end_needs_a_success(nodes: Nodes) {
+    let history = History::<Registers<u64>>::new();
+    let workload = history.clients(1, async |client| {
+        client.read("x", ready(Err("no quorum"))).await;
+    });
+    let nemesis = playing(&nodes, "pause 0 for 1ms\nkill 0 for 2ms")
+        .progress(0)
+        .recovery(SHORT);
+
+    let failure = nemesis.run(Duration::ZERO, workload).await.unwrap_err();
+    assert_stall(&failure, &["no quorum", "`kill 0 for 2ms`"]);
+}
 
 #[peer_test]
 async fn a_client_that_never_recovers_is_named() {
@@ -23,25 +79,14 @@ async fn a_client_that_never_recovers_is_named() {
 #[peer_test(nodes = 1)]
 async fn a_stall_checks_the_history(nodes: Nodes) {
     let history = History::<Registers<u64>>::new();
-    history
-        .client(0)
-        .write("x", 1, ready(Ok::<_, String>(())))
-        .await;
-    history
-        .client(0)
-        .read("x", ready(Ok::<_, String>(None)))
-        .await;
-    let nemesis = playing(&nodes, "kill leader for 1ms")
-        .role("leader", || ready(None::<Peer>))
-        .recovery(SHORT);
-    let failure = nemesis.run(Duration::ZERO, pending()).await.unwrap_err();
+    history.client(0).write("x", 1, reply(())).await;
+    history.client(0).read("x", reply(None)).await;
+
+    let failure = stall_without_a_leader(&nodes).await;
+    let violation = &explanation(&history)[0];
     assert_stall(
         &failure,
-        &[
-            "`leader`",
-            "the history up to here is invalid",
-            &explanation(&history)[0],
-        ],
+        &["`leader`", "the history up to here is invalid", violation],
     );
     assert!(
         !failure.to_string().contains("Nemesis::recovery"),
@@ -50,9 +95,9 @@ async fn a_stall_checks_the_history(nodes: Nodes) {
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
-struct Hangs;
+struct HangingModel;
 
-impl Model for Hangs {
+impl Model for HangingModel {
     type Input = ();
     type Output = ();
 
@@ -63,31 +108,18 @@ impl Model for Hangs {
 
 #[peer_test(nodes = 1)]
 async fn a_stall_is_reported_although_the_model_hangs(nodes: Nodes) {
-    let history = History::<Hangs>::new();
-    history
-        .client(0)
-        .call("x", (), ready(Ok::<_, String>(())))
-        .await;
-    let nemesis = playing(&nodes, "kill leader for 1ms")
-        .role("leader", || ready(None::<Peer>))
-        .recovery(SHORT);
-    assert_stall(
-        &nemesis.run(Duration::ZERO, pending()).await.unwrap_err(),
-        &["`leader`"],
-    );
+    let history = History::<HangingModel>::new();
+    history.client(0).call("x", (), reply(())).await;
+
+    let failure = stall_without_a_leader(&nodes).await;
+    assert_stall(&failure, &["`leader`"]);
 }
 
 #[peer_test(nodes = 1)]
 async fn a_stall_names_the_nodes_that_the_test_has_stopped(nodes: Nodes) -> peer::Result {
     nodes[0].stop().await?;
-    let nemesis = playing(&nodes, "kill leader for 1ms")
-        .role("leader", || ready(None::<Peer>))
-        .recovery(SHORT);
-    let failure = nemesis
-        .run(Duration::ZERO, pending())
-        .await
-        .unwrap_err()
-        .to_string();
+
+    let failure = stall_without_a_leader(&nodes).await.to_string();
     says(
         &failure,
         &["down, but not through a fault: `", nodes[0].name()],
@@ -99,46 +131,41 @@ async fn a_stall_names_the_nodes_that_the_test_has_stopped(nodes: Nodes) -> peer
 #[peer_test(nodes = 1)]
 async fn clients_go_back_through_the_old_keys_after_a_fault(nodes: Nodes) -> peer::Result {
     let history = History::<Registers<u64>>::new().interval(Duration::ZERO);
-    let (newest, old_keys) = (Cell::new(0), RefCell::new(Vec::new()));
+    let newest_key = Cell::new(0);
+    let visited_old_keys = RefCell::new(Vec::new());
     let clients = history.clients(1, async |client| {
         let key = client.key();
-        let number: usize = key
-            .rsplit(|letter: char| !letter.is_ascii_digit())
-            .next()
-            .unwrap()
-            .parse()
-            .unwrap();
-        newest.set(newest.get().max(number));
-        old_keys
-            .borrow_mut()
-            .extend((number + 3 <= newest.get()).then_some(number));
-        client.read(&key, ready(Ok::<_, String>(None))).await;
+        let (_, number) = key.rsplit_once('-').unwrap();
+        let number: usize = number.parse().unwrap();
+        newest_key.set(newest_key.get().max(number));
+        if number + 3 <= newest_key.get() {
+            visited_old_keys.borrow_mut().push(number);
+        }
+        client.read(&key, reply(None)).await;
     });
+
     // Without a fault, the clients sample the old keys in ascending order.
-    let has_gone_back = async || {
-        old_keys
-            .borrow()
-            .windows(5)
-            .any(|keys| keys.is_sorted_by(|a, b| *a == b + 1))
-    };
+    let counts_down = |keys: &[usize]| keys.is_sorted_by(|earlier, later| *earlier == later + 1);
+    let has_gone_back = async || visited_old_keys.borrow().windows(5).any(counts_down);
     let workload = async {
         tokio::select! {
             result = clients => result,
             () = until("five old keys in descending order", has_gone_back) => Ok(()),
         }
     };
-    let nemesis = playing(&nodes, "pause late for 1ms\nwait 1h");
-    nemesis
-        .role("late", || ready(nodes.first().filter(|_| newest.get() > 9)))
+
+    // The fault waits for its role, which is vacant until there are enough old keys.
+    let late_node = || (newest_key.get() > 9).then_some(&nodes[0]);
+    playing(&nodes, "pause late for 1ms\nwait 1h")
+        .role("late", || ready(late_node()))
         .run(Duration::ZERO, workload)
         .await
 }
 
 #[peer_test]
 async fn a_cluster_that_only_trickles_is_a_warning() {
-    run(&mut under_main!("trickles"))
-        .passed()
-        .says(&["warning (history): the cluster hardly recovered"]);
+    let ran = run(&mut under_main!("trickles")).passed();
+    ran.says(&["warning (history): the cluster hardly recovered"]);
 }
 
 #[peer_test(nodes = 1, allow = ["history"])]
@@ -146,22 +173,28 @@ async fn a_schedule_makes_half_of_the_clients_patient_and_all_faster(nodes: Node
     let history = History::<Registers<u64>>::new()
         .timeout(Duration::from_millis(1))
         .interval(Duration::from_secs(100));
-    let rounds = RefCell::new([0; 2]);
+    let rounds_by_client = RefCell::new([0; 2]);
     let clients = history.clients(2, async |client| {
         client.read("x", pending::<Result<_, String>>()).await;
-        rounds.borrow_mut()[client.rank()] += 1;
+        rounds_by_client.borrow_mut()[client.rank()] += 1;
     });
+
+    let one_has_three_rounds = async || rounds_by_client.borrow().iter().any(|count| *count >= 3);
     let workload = async {
         // The nemesis begins after the first poll of its workload.
         tokio::task::yield_now().await;
         tokio::select! {
             result = clients => result,
-            () = until("three rounds", async || rounds.borrow().iter().any(|count| *count >= 3)) => Ok(()),
+            () = until("three rounds", one_has_three_rounds) => Ok(()),
         }
     };
     playing(&nodes, "client_patience 1h\nclient_pace 1000\nwait 1h")
         .run(Duration::ZERO, workload)
         .await?;
-    assert!(rounds.borrow().contains(&0), "{rounds:?}");
+
+    assert!(
+        rounds_by_client.borrow().contains(&0),
+        "the patient client should still wait for its first reply: {rounds_by_client:?}"
+    );
     Ok(())
 }

@@ -4,30 +4,37 @@ use std::path::PathBuf;
 
 use peer::prelude::*;
 use peer::{Member, Net};
-use support::*;
+use support::installed::installed_by;
+use support::{DEADLINE, Ran, command, run, until};
 
-pub(crate) fn program(name: &str) -> PathBuf {
-    installed::installed_by(name, "micromamba install -c conda-forge etcd")
+pub(crate) const CLIENT_PORT: u16 = 2379;
+const PEER_PORT: u16 = 2380;
+
+/// Returns the path of `etcd` or `etcdctl`. If it is missing, the test is ignored.
+pub(crate) fn etcd_program(name: &str) -> PathBuf {
+    installed_by(name, "micromamba install -c conda-forge etcd")
 }
 
-pub(crate) fn arguments(node: &Member) -> Vec<String> {
-    let members: Vec<_> = node
+pub(crate) fn member_arguments(node: &Member) -> Vec<String> {
+    let cluster: Vec<_> = node
         .all()
-        .map(|member| format!("m{}=http://{}", member.rank(), member.addr(2380)))
+        .map(|member| format!("m{}=http://{}", member.rank(), member.addr(PEER_PORT)))
         .collect();
+    let peer_address = node.addr(PEER_PORT);
+    let client_address = node.addr(CLIENT_PORT);
     vec![
         format!("--name=m{}", node.rank()),
-        format!("--initial-cluster={}", members.join(",")),
-        format!("--listen-peer-urls=http://{}", node.addr(2380)),
-        format!("--initial-advertise-peer-urls=http://{}", node.addr(2380)),
-        format!("--listen-client-urls=http://{}", node.addr(2379)),
-        format!("--advertise-client-urls=http://{}", node.addr(2379)),
+        format!("--initial-cluster={}", cluster.join(",")),
+        format!("--listen-peer-urls=http://{peer_address}"),
+        format!("--initial-advertise-peer-urls=http://{peer_address}"),
+        format!("--listen-client-urls=http://{client_address}"),
+        format!("--advertise-client-urls=http://{client_address}"),
     ]
 }
 
 fn etcdctl(node: &Peer, args: &[&str]) -> Ran {
-    let endpoint = format!("--endpoints={}", node.addr(2379));
-    run(command(program("etcdctl"))
+    let endpoint = format!("--endpoints={}", node.addr(CLIENT_PORT));
+    run(command(etcd_program("etcdctl"))
         .env("NO_PROXY", "*")
         .args([&endpoint, "--command-timeout=1s"])
         .args(args))
@@ -37,48 +44,44 @@ fn etcdctl(node: &Peer, args: &[&str]) -> Ran {
     nodes = 3,
     network,
     own_dirs,
-    program = |_| program("etcd"),
-    args = |node| arguments(node),
-    ready = Ready::Tcp(2379),
+    program = |_| etcd_program("etcd"),
+    args = |node| member_arguments(node),
+    ready = Ready::Tcp(CLIENT_PORT),
     wait_boot = WaitBoot::For(DEADLINE),
     timetrap = "3m"
 )]
 async fn only_a_serializable_read_is_stale(nodes: Nodes, net: Net) -> peer::Result {
+    const LINEARIZABLE: &str = "--consistency=l";
+    const SERIALIZABLE: &str = "--consistency=s";
     let get = |consistency| {
         etcdctl(
             &nodes[0],
-            &[
-                "get",
-                "colour",
-                "--print-value-only",
-                "--consistency",
-                consistency,
-            ],
+            &["get", "colour", "--print-value-only", consistency],
         )
     };
-    until("a leader", async || {
-        etcdctl(&nodes[1], &["put", "colour", "old"]).code == Some(0)
+    let put = |value| etcdctl(&nodes[1], &["put", "colour", value]);
+
+    until("a leader", async || put("old").code == Some(0)).await;
+    until("the first value", async || {
+        get(LINEARIZABLE).stdout == "old\n"
     })
     .await;
-    until("the first value", async || get("l").stdout == "old\n").await;
 
     net.isolate(&nodes[0]).await?;
-    until("a majority", async || {
-        etcdctl(&nodes[1], &["put", "colour", "new"]).code == Some(0)
-    })
-    .await;
-    until("a stale read", async || get("s").stdout == "old\n").await;
-    let linearizable = get("l");
-    assert!(
-        linearizable.code != Some(0) && linearizable.stdout.is_empty(),
-        "{}",
-        linearizable.text()
-    );
+    until("a majority", async || put("new").code == Some(0)).await;
+    until("a stale read", async || get(SERIALIZABLE).stdout == "old\n").await;
+    let linearizable = get(LINEARIZABLE);
+    assert_ne!(linearizable.code, Some(0), "{}", linearizable.text());
+    assert_eq!(linearizable.stdout, "");
 
     net.heal().await?;
     net.reset(&nodes[0], &nodes).await?;
-    until("the second value", async || get("l").stdout == "new\n").await;
-    // A leader that stops in order waits for a successor.
+    until("the second value", async || {
+        get(LINEARIZABLE).stdout == "new\n"
+    })
+    .await;
+
+    // In an orderly stop, the leader would wait for a successor.
     for node in &nodes {
         node.kill().await?;
     }

@@ -3,12 +3,12 @@
 use peer::Net;
 use peer::prelude::*;
 use support::fixtures::suite;
-use support::run;
+use support::{Harness, run};
 
 /// The sequence is a subject, because nextest would run each of its tests in another process.
 #[peer_test(weight = 4)]
 fn the_tests_of_a_sequence_share_the_network_of_their_group() {
-    let mut sequence = suite("under_main", &["network::groups::shared::"]);
+    let mut sequence = suite(Harness::Main.target(), &["network::groups::shared::"]);
     run(&mut sequence)
         .passed()
         .says(&["4 passed; 0 failed; 0 ignored"]);

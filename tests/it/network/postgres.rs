@@ -2,12 +2,15 @@
 
 use peer::prelude::*;
 use support::installed::installed;
-use support::*;
+use support::{DEADLINE, command, run};
 
 #[peer_test(network, timetrap = "3m")]
 async fn starts_and_answers() -> peer::Result {
-    let [initdb, postgres, is_ready, psql] =
-        ["initdb", "postgres", "pg_isready", "psql"].map(|it| installed(it, "postgresql"));
+    let initdb = installed("initdb", "postgresql");
+    let postgres = installed("postgres", "postgresql");
+    let pg_isready = installed("pg_isready", "postgresql");
+    let psql = installed("psql", "postgresql");
+
     let data = priv_dir()?.join("data");
     let init = ct_peer!({
         program: initdb,
@@ -15,23 +18,19 @@ async fn starts_and_answers() -> peer::Result {
     })
     .await?;
     assert_eq!(init.gone().await, Reason::Exited(0));
+
     std::fs::write(data.join("pg_hba.conf"), "host all all all trust\n")?;
     let server = ct_peer!({
         program: postgres,
         args: ["-D", &data, "-F", "-h", "*", "-k", ""],
-        ready: Ready::Probe((is_ready, ["-h", "127.0.0.1", "-U", "postgres"])),
+        ready: Ready::Probe((pg_isready, ["-h", "127.0.0.1", "-U", "postgres"])),
         wait_boot: WaitBoot::For(DEADLINE),
     })
     .await?;
+
     let ip = server.ip().to_string();
-    let answer = run(command(psql).args([
-        "-h",
-        &ip,
-        "-U",
-        "postgres",
-        "-AtXc",
-        "select host(inet_server_addr())",
-    ]));
-    assert_eq!(answer.passed().stdout.trim(), ip);
+    let query = "select host(inet_server_addr())";
+    let answer = run(command(psql).args(["-h", &ip, "-U", "postgres", "-AtXc", query])).passed();
+    assert_eq!(answer.stdout.trim(), ip);
     Ok(())
 }

@@ -1,13 +1,16 @@
 //! Invalid faults and options, and kernels that refuse networks.
 
+use std::process::Command;
+
 use peer::Net;
 use peer::prelude::*;
-use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
-use support::*;
+use support::fixtures::suite;
+use support::traffic::{probe_and_heal, start_servers};
+use support::{Harness, run, says};
 
-use support::traffic::*;
+use super::seccomp::refuse_system_call;
 
-#[peer_test(nodes = 3, network, each = serving)]
+#[peer_test(nodes = 3, network, each = start_servers)]
 async fn an_invalid_fault_changes_nothing(nodes: Nodes, net: Net) -> peer::Result {
     let outsider = ct_peer!({ network: None }).await?;
     let link = || net.link(&nodes, &nodes).loss(1.0);
@@ -40,8 +43,9 @@ async fn an_invalid_fault_changes_nothing(nodes: Nodes, net: Net) -> peer::Resul
         assert!(error.is_bad_option(), "{error}");
         says(error, &[expected]);
     }
+
     says(Net::create().await.unwrap_err(), &["has one already"]);
-    assert_eq!(heard(&net, &nodes).await?, ["12", "02", "01"]);
+    assert_eq!(probe_and_heal(&net, &nodes).await?, ["12", "02", "01"]);
     Ok(())
 }
 
@@ -61,53 +65,45 @@ async fn options_that_leave_the_network_are_refused(net: Net) -> peer::Result {
         assert!(error.is_bad_option(), "{error}");
         says(error, &[expected]);
     }
-    assert_eq!(std::iter::from_fn(|| net.reserve().ok()).count(), 253);
+
+    for _ in 0..253 {
+        net.reserve()?;
+    }
+    assert!(net.reserve().is_err(), "all addresses are taken");
     says(ct_peer!().await.unwrap_err(), &["at most 253"]);
     Ok(())
 }
 
-/// A test with a network, and one without.
-fn two_tests() -> std::process::Command {
-    fixtures::suite(
-        "under_main",
-        &[
-            "--exact",
-            "network::mixed::a::networked",
-            "network::mixed::a::plain",
-        ],
-    )
+/// A command that runs a test with a network, and one without.
+fn two_tests() -> Command {
+    let arguments = [
+        "--exact",
+        "network::mixed::a::networked",
+        "network::mixed::a::plain",
+    ];
+    suite(Harness::Main.target(), &arguments)
 }
 
 #[peer_test]
 async fn refused_namespaces_fail_with_the_fix() -> peer::Result {
-    let mut tests = two_tests();
-    // As Docker's default profile does.
-    let (rules, refuse) = (
-        [(libc::SYS_unshare, Vec::new())].into(),
-        SeccompAction::Errno(libc::EPERM as u32),
-    );
-    let filter = SeccompFilter::new(
-        rules,
-        SeccompAction::Allow,
-        refuse,
-        std::env::consts::ARCH.try_into()?,
-    )?;
-    seccompiler::apply_filter(&BpfProgram::try_from(filter)?)?;
-    let expected = [
+    // Docker's default profile does the same.
+    refuse_system_call(libc::SYS_unshare, Vec::new(), libc::EPERM)?;
+
+    run(&mut two_tests()).failed().says(&[
         "cannot create a user namespace",
         "--security-opt seccomp=unconfined",
         "1 passed; 1 failed",
-    ];
-    run(&mut tests).failed().says(&expected);
+    ]);
     Ok(())
 }
 
 #[peer_test]
 async fn a_refused_filter_fails_with_the_fix() -> peer::Result {
-    let mut tests = two_tests();
-    // The child inherits this filter, and a process can have only one with a listener.
+    // The child inherits the seccomp filter of this network, and a process can have only one filter
+    // with a listener.
     Net::create().await?;
-    run(&mut tests).failed().says(&[
+
+    run(&mut two_tests()).failed().says(&[
         "seccomp filter",
         "PEER_NET_FILTER=off",
         "1 passed; 1 failed",

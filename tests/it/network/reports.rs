@@ -1,150 +1,130 @@
 //! What a test with a network reports, and leaves in its bundle.
 
-use std::path::PathBuf;
+use std::process::Command;
 
 use peer::prelude::*;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
 use serde_json::Value;
-use support::dumps::{bundles, dumping, text};
+use support::dumps::{below, text};
 use support::fixtures::suite;
+use support::histories::with_single_spaces;
 use support::installed::installed;
 use support::outcomes::{ANY, lines_like};
-use support::*;
+use support::{Harness, command, root, run, says, test_name};
 
-/// Returns the report with single spaces, and the bundle.
-fn fail(test: &str, folder: &Folder) -> (String, PathBuf) {
-    let ran = run(dumping(
-        suite("under_main", &[&format!("network::reports::{test}")]),
-        folder,
-    )
-    .env("PEER_SEED", "7"))
-    .failed();
-    let [(bundle, _)] = bundles(folder);
-    (
-        ran.text().split_whitespace().collect::<Vec<_>>().join(" "),
-        bundle,
-    )
+use crate::nemesis::failed_run::FailedRun;
+
+/// A command that runs a subject with captured output, so that only its report is printed.
+fn subject(name: &str) -> Command {
+    let name = test_name(module_path!(), name);
+    suite(Harness::Main.target(), &["--exact", &name])
+}
+
+fn run_failing(name: &str) -> FailedRun {
+    FailedRun::of(subject(name).env("PEER_SEED", "7"))
+}
+
+/// The warning about a fault that no frame has met.
+fn no_traffic(fault: &str) -> String {
+    WarningMessage::NoTraffic(fault.into()).to_string()
+}
+
+/// For each fault in a timeline, the number of nodes on whose lanes it is drawn.
+fn nodes_per_band(timeline: &str) -> Vec<usize> {
+    timeline
+        .lines()
+        .map(|line| serde_json::from_str::<Value>(line).unwrap())
+        .filter(|event| event["kind"] == "band")
+        .map(|band| band["nodes"].as_array().unwrap().len())
+        .collect()
 }
 
 #[peer_test]
 async fn faults_and_frames_are_reported() {
-    let (folder, again) = (Folder::new(), Folder::new());
-    let (report, bundle) = fail("after_faults", &folder);
+    let failed = run_failing("after_faults");
+    let report = with_single_spaces(&failed.ran.text());
     says(
         &report,
         &[
             "(PEER_SEED=7)",
             "from to passed dropped overload nodes[0] nodes[1] 3 5 0 nodes[1] nodes[2]",
             "s isolate: nodes[0]",
-        ],
-    );
-    says(
-        &report,
-        &[
             "to the end loss 50 %: nodes[1] <-> nodes[2]",
-            &WarningMessage::NoTraffic("cut: nodes[0] -> nodes[2], port 2380".into()).to_string(),
+            &no_traffic("cut: nodes[0] -> nodes[2], port 2380"),
         ],
     );
     assert!(
-        !report.contains(&WarningMessage::NoTraffic("isolate: nodes[0]".into()).to_string()),
+        !report.contains(&no_traffic("isolate: nodes[0]")),
         "{report}"
     );
-    assert_eq!(
-        text(bundle.join("network.txt")),
-        text(fail("after_faults", &again).1.join("network.txt"))
-    );
+    assert_eq!(nodes_per_band(&failed.read("timeline.jsonl")), [2, 1, 2]);
 
-    let timeline = text(bundle.join("timeline.jsonl"));
-    let events = timeline
-        .lines()
-        .map(|line| serde_json::from_str::<Value>(line).unwrap());
-    let lanes: Vec<_> = events
-        .filter(|it| it["kind"] == "band")
-        .map(|it| it["nodes"].as_array().unwrap().len())
-        .collect();
-    assert_eq!(lanes, [2, 1, 2]);
+    // The same seed loses the same frames.
+    let again = run_failing("after_faults");
+    assert_eq!(again.read("network.txt"), failed.read("network.txt"));
 }
 
 #[peer_test]
 async fn tshark_opens_the_capture() {
-    let (tshark, folder) = (installed("tshark", "tshark"), Folder::new());
-    let capture = fail("after_faults", &folder).1.join("network.pcapng");
-    let fields = [
-        "-c8",
-        "-Tfields",
-        "-eip.src",
-        "-eudp.dstport",
-        "-eframe.comment",
-    ];
-    let packets = run(command(tshark).arg("-nr").arg(capture).args(fields))
-        .passed()
-        .stdout;
-    assert_eq!(
-        packets,
-        "198.19.1.1\t7000\t\n".repeat(3) + &"198.19.1.1\t7000\tdropped: cut\n".repeat(5)
-    );
+    let mut tshark = command(installed("tshark", "tshark"));
+    let failed = run_failing("after_faults");
+
+    tshark
+        .arg("-nr")
+        .arg(failed.bundle.join("network.pcapng"))
+        .args(["-c8", "-Tfields"])
+        .args(["-eip.src", "-eudp.dstport", "-eframe.comment"]);
+    let packets = run(&mut tshark).passed().stdout;
+
+    let passed = "198.19.1.1\t7000\t\n".repeat(3);
+    let dropped = "198.19.1.1\t7000\tdropped: cut\n".repeat(5);
+    assert_eq!(packets, passed + &dropped);
 }
 
 #[peer_test]
 async fn a_flood_is_reported_as_overload() {
-    let folder = Folder::new();
-    let (report, bundle) = fail("after_a_flood", &folder);
+    let failed = run_failing("after_a_flood");
+    let report = with_single_spaces(&failed.ran.text());
     says(report, &["was overloaded and lost frames"]);
-    assert!(bundle.join("network.pcapng").metadata().unwrap().len() < 4 << 20);
+
+    let capture = failed.bundle.join("network.pcapng");
+    let bytes = capture.metadata().unwrap().len();
+    assert!(bytes < 4 << 20, "the capture has {bytes} bytes");
 }
 
 #[peer_test]
 async fn a_pass_notes_a_fault_without_traffic() {
-    run(&mut suite(
-        "under_main",
-        &["network::reports::passes_without_traffic"],
-    ))
-    .passed()
-    .says(&[&WarningMessage::NoTraffic("isolate: nodes[0]".into()).to_string()]);
-    let text = run(&mut suite(
-        "under_main",
-        &["network::reports::idle_fault_of_a_group"],
-    ))
-    .passed()
-    .text();
-    assert_ne!(
-        lines_like(&text, WarningMessage::NoTraffic(format!("{ANY}port 2830"))),
-        0,
-        "{text}"
-    );
+    let of_a_test = run(&mut subject("passes_without_traffic")).passed();
+    of_a_test.says(&[&no_traffic("isolate: nodes[0]")]);
+
+    let of_a_group = run(&mut subject("idle_fault_of_a_group::passes"))
+        .passed()
+        .text();
+    let warnings = lines_like(&of_a_group, no_traffic(&format!("{ANY}port 2830")));
+    assert_ne!(warnings, 0, "{of_a_group}");
+}
+
+/// The location of the line of the subjects that ends with this comment.
+fn location_of(comment: &str) -> String {
+    let source = text(root().join("tests/fixtures/under_main/network/reports.rs"));
+    let index = source.lines().position(|line| line.ends_with(comment));
+    format!("reports.rs:{}", index.unwrap() + 1)
 }
 
 #[peer_test]
 async fn stacks_and_crash_dumps_have_their_lines() {
-    let (source, folder) = (
-        text(root().join("tests/fixtures/under_main/network/reports.rs")),
-        Folder::new(),
-    );
-    let location = |mark| {
-        format!(
-            "reports.rs:{}",
-            source
-                .lines()
-                .position(|line| line.ends_with(mark))
-                .unwrap()
-                + 1
-        )
-    };
-    let (report, bundle) = fail("hangs_and_crashes", &folder);
-    says(report, &["SIGABRT", &location("crashes here")]);
-    says(text(bundle.join("stacks.txt")), &[&location("waits here")]);
-    let dump = dumps::below(&bundle)
-        .into_iter()
-        .find(|file| file.to_string_lossy().contains("crash_dump"));
-    says(text(dump.unwrap()), &[&location("crashes here")]);
+    let failed = run_failing("hangs_and_crashes");
+    let crash = location_of("crashes here");
+    failed.ran.says(&["SIGABRT", &crash]);
+    says(failed.read("stacks.txt"), &[&location_of("waits here")]);
+
+    let mut files = below(&failed.bundle).into_iter();
+    let crash_dump = files.find(|file| file.to_string_lossy().contains("crash_dump"));
+    says(text(crash_dump.unwrap()), &[&crash]);
 }
 
 #[peer_test]
 async fn a_failure_during_the_stop_has_a_capture() {
-    assert!(
-        fail("leaks_at_its_end", &Folder::new())
-            .1
-            .join("network.pcapng")
-            .exists()
-    );
+    let failed = run_failing("leaks_at_its_end");
+    assert!(failed.bundle.join("network.pcapng").exists());
 }

@@ -1,4 +1,5 @@
-//! Runs the campaigns of `tests/fixtures/under_main/nemesis/campaigns.rs`, and reads their summaries.
+//! Runs the campaigns of `tests/fixtures/under_main/nemesis/campaigns.rs`, and reads their
+//! summaries.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -29,7 +30,7 @@ pub fn summary(folder: &Folder) -> Option<(PathBuf, Value)> {
 }
 
 /// Interrupts a campaign after it has shrunk its finding, and checks what it leaves. `runner` must
-/// run ignored tests.
+/// run the fixture `under_main` or `under_libtest`, and take a test filter as its last argument.
 pub fn an_interrupt_leaves_the_summary(runner: Command) {
     let folder = Folder::new();
     let ran = interrupt_after_shrinking(runner, &folder);
@@ -67,10 +68,8 @@ fn check_campaign_files(directory: &Path, summary: &Value, bundle: &Path) {
     let schedule = text(bundle.join("shrunk.txt"));
     assert_eq!(summary["event"].as_str(), Some("stopped"));
     assert_eq!(finding["shrunk"]["schedule"].as_str(), Some(&*schedule));
-    assert!(
-        finding["shrunk"]["complete"] == true && finding["shrunk"]["failed"] == 10,
-        "{summary}"
-    );
+    assert_eq!(finding["shrunk"]["complete"], true, "{summary}");
+    assert_eq!(finding["shrunk"]["failed"], 10, "{summary}");
     assert_eq!(faults_in(bundle.join("shrunk.txt")).len(), 1);
 
     let linked_bundle = directory.join(finding["bundle"].as_str().unwrap());

@@ -1,4 +1,7 @@
-//! Servers and clients for the nodes.
+//! Servers and clients for the nodes of a test network.
+//!
+//! Each node echoes what it gets at [`ECHO_PORT`], and collects datagrams of one byte, which are
+//! called numbers here, at [`INBOX_PORT`].
 
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
@@ -11,124 +14,143 @@ use peer::prelude::*;
 use crate::deadline::DEADLINE;
 
 /// The port that returns what it gets, by TCP and UDP.
-pub const ECHO: u16 = 7007;
+pub const ECHO_PORT: u16 = 7007;
+
 /// The UDP port at which a node collects numbers.
-pub const INBOX: u16 = 7009;
-/// The number that follows the last one.
-const END: u8 = u8::MAX;
+pub const INBOX_PORT: u16 = 7009;
 
-static NUMBERS: LazyLock<UdpSocket> =
-    LazyLock::new(|| UdpSocket::bind(("0.0.0.0", INBOX)).unwrap());
-static CONNECTION: OnceLock<TcpStream> = OnceLock::new();
+/// Tells a node that no further number will arrive.
+const END_MARKER: u8 = u8::MAX;
 
-/// The argument `each` of most tests.
-pub async fn serving(node: Peer, _rank: usize) -> peer::Result {
+static INBOX: LazyLock<UdpSocket> =
+    LazyLock::new(|| UdpSocket::bind(("0.0.0.0", INBOX_PORT)).unwrap());
+static HELD_CONNECTION: OnceLock<TcpStream> = OnceLock::new();
+
+/// Opens both ports of a node. Most tests pass this function as `each`.
+pub async fn start_servers(node: Peer, _rank: usize) -> peer::Result {
     Ok(node.call(serve, ()).await?)
 }
 
 #[remote]
 fn serve() {
-    NUMBERS.set_broadcast(true).unwrap();
-    let udp = UdpSocket::bind(("0.0.0.0", ECHO)).unwrap();
-    thread::spawn(move || {
-        let mut buffer = [0; 1 << 16];
-        while let Ok((length, from)) = udp.recv_from(&mut buffer) {
-            udp.send_to(&buffer[..length], from).unwrap();
-        }
-    });
-    // As Go and Java do, where the kernel has IPv6.
-    echo_on(
-        TcpListener::bind(("::", ECHO))
-            .or_else(|_| TcpListener::bind(("0.0.0.0", ECHO)))
-            .unwrap(),
-    );
+    INBOX.set_broadcast(true).unwrap();
+
+    let socket = UdpSocket::bind(("0.0.0.0", ECHO_PORT)).unwrap();
+    thread::spawn(move || echo_datagrams(&socket));
+
+    // Like servers in Go and Java, this one uses a dual-stack socket if the kernel has IPv6.
+    let listener = TcpListener::bind(("::", ECHO_PORT))
+        .or_else(|_| TcpListener::bind(("0.0.0.0", ECHO_PORT)))
+        .unwrap();
+    thread::spawn(move || echo_connections(&listener));
 }
 
-fn echo_on(listener: TcpListener) {
-    let echo = |stream: TcpStream| println!("echoed: {:?}", io::copy(&mut &stream, &mut &stream));
-    thread::spawn(move || {
-        listener
-            .incoming()
-            .flatten()
-            .for_each(|stream| drop(thread::spawn(move || echo(stream))))
-    });
+fn echo_datagrams(socket: &UdpSocket) {
+    let mut buffer = [0; 1 << 16];
+    while let Ok((length, sender)) = socket.recv_from(&mut buffer) {
+        socket.send_to(&buffer[..length], sender).unwrap();
+    }
 }
 
-pub fn round_trip(mut stream: &TcpStream, bytes: usize) -> io::Result<()> {
-    let (sent, mut received): (Vec<u8>, _) = (
-        (0..bytes).map(|at| (at % 251) as u8).collect(),
-        vec![0; bytes],
-    );
+/// Prints how each connection has ended, so that a test can wait for a reset.
+fn echo_connections(listener: &TcpListener) {
+    for stream in listener.incoming().flatten() {
+        thread::spawn(move || {
+            let result = io::copy(&mut &stream, &mut &stream);
+            println!("echoed: {result:?}");
+        });
+    }
+}
+
+/// Sends this many bytes to an echo server, and asserts that they return unchanged.
+pub fn round_trip(stream: &TcpStream, bytes: usize) -> io::Result<()> {
+    let sent: Vec<u8> = (0..bytes).map(|index| (index % 251) as u8).collect();
+    let mut received = vec![0; bytes];
+
+    // Another thread writes, because the server stops reading while its replies are unread.
+    let mut writer = stream;
+    let mut reader = stream;
     thread::scope(|threads| {
-        let (mut writer, sent) = (stream, &sent);
-        threads.spawn(move || writer.write_all(sent));
-        stream.read_exact(&mut received)
+        threads.spawn(|| writer.write_all(&sent));
+        reader.read_exact(&mut received)
     })?;
-    assert!(sent == received);
+
+    assert!(sent == received, "the echo differs from what was sent");
     Ok(())
 }
 
+/// Makes a [`round_trip`] on a new connection.
 #[remote]
-pub fn echo(address: String, bytes: usize) -> Result<(), String> {
+pub fn request_echo(address: String, bytes: usize) -> Result<(), String> {
     TcpStream::connect(address)
         .and_then(|stream| round_trip(&stream, bytes))
         .map_err(|error| error.to_string())
 }
 
+/// Connects to an echo server, and keeps the connection for [`read_held_connection`].
 #[remote]
-pub fn hold_connection(to: SocketAddr) {
-    round_trip(
-        CONNECTION.get_or_init(|| TcpStream::connect(to).unwrap()),
-        1,
-    )
-    .unwrap();
+pub fn hold_connection(server: SocketAddr) {
+    let stream = HELD_CONNECTION.get_or_init(|| TcpStream::connect(server).unwrap());
+    round_trip(stream, 1).unwrap();
+}
+
+/// Returns the result of a read as text.
+#[remote]
+pub fn read_held_connection() -> String {
+    let mut stream = HELD_CONNECTION.get().unwrap();
+    let result = stream.read(&mut [0]);
+    format!("{result:?}")
 }
 
 #[remote]
-pub fn read_connection() -> String {
-    format!("{:?}", CONNECTION.get().unwrap().read(&mut [0]))
-}
-
-#[remote]
-pub fn send(to: IpAddr, numbers: Vec<u8>) {
+pub fn send_numbers(to: IpAddr, numbers: Vec<u8>) {
     for number in numbers {
-        NUMBERS.send_to(&[number], (to, INBOX)).unwrap();
+        INBOX.send_to(&[number], (to, INBOX_PORT)).unwrap();
     }
 }
 
 #[remote]
 pub fn next_number() -> u8 {
     let mut number = [0];
-    NUMBERS.recv(&mut number).unwrap();
+    INBOX.recv(&mut number).unwrap();
     number[0]
 }
 
 #[remote]
-fn numbers() -> Vec<u8> {
-    std::iter::repeat_with(next_number)
-        .take_while(|number| *number != END)
-        .collect()
-}
-
-/// Heals the network. Returns the numbers that the node has received.
-pub async fn received(net: &Net, node: &Peer) -> peer::Result<Vec<u8>> {
-    net.heal().await?;
-    UdpSocket::bind(net.client().addr(0))?.send_to(&[END], node.addr(INBOX))?;
-    Ok(node.call(numbers, ()).timeout(DEADLINE).await?)
-}
-
-/// Lists for each node the ranks of the others that it hears, and heals the network.
-pub async fn heard(net: &Net, nodes: &[Peer]) -> peer::Result<Vec<String>> {
-    for (rank, from) in (0..).zip(nodes) {
-        for to in nodes.iter().filter(|to| to.ip() != from.ip()) {
-            from.call(send, (to.ip(), vec![rank])).await?;
+fn numbers_until_end_marker() -> Vec<u8> {
+    let mut numbers = Vec::new();
+    loop {
+        match next_number() {
+            END_MARKER => return numbers,
+            number => numbers.push(number),
         }
     }
-    let mut all = Vec::new();
-    for node in nodes {
-        let mut ranks = received(net, node).await?;
-        ranks.sort_unstable();
-        all.push(ranks.iter().map(u8::to_string).collect());
+}
+
+/// Heals the network, and returns the numbers that the node has received.
+pub async fn heal_and_collect(net: &Net, node: &Peer) -> peer::Result<Vec<u8>> {
+    net.heal().await?;
+    let socket = UdpSocket::bind(net.client().addr(0))?;
+    socket.send_to(&[END_MARKER], node.addr(INBOX_PORT))?;
+
+    let numbers = node.call(numbers_until_end_marker, ()).timeout(DEADLINE);
+    Ok(numbers.await?)
+}
+
+/// Makes each node send its rank to all others, and then heals the network. Returns for each node
+/// the ranks that it has received: `"02"` means the nodes 0 and 2.
+pub async fn probe_and_heal(net: &Net, nodes: &[Peer]) -> peer::Result<Vec<String>> {
+    for (rank, from) in (0..).zip(nodes) {
+        for to in nodes.iter().filter(|to| to.ip() != from.ip()) {
+            from.call(send_numbers, (to.ip(), vec![rank])).await?;
+        }
     }
-    Ok(all)
+
+    let mut heard = Vec::new();
+    for node in nodes {
+        let mut ranks = heal_and_collect(net, node).await?;
+        ranks.sort_unstable();
+        heard.push(ranks.iter().map(u8::to_string).collect());
+    }
+    Ok(heard)
 }

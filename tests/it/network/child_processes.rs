@@ -3,42 +3,27 @@
 
 use peer::Net;
 use peer::prelude::*;
-use seccompiler::{
-    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
-    SeccompRule,
-};
+use seccompiler::{SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompRule};
 use support::installed::installed;
-use support::*;
+use support::traffic::{ECHO_PORT, start_servers};
+use support::{DEADLINE, command, run};
 
-use support::traffic::*;
+use super::other_machines::start_isolated_origin;
+use super::seccomp::refuse_system_call;
 
-/// Creates a network with one node, and runs a function of `children.py` against it.
+/// Creates a network with one node, and runs a function of `child_processes.py` against it.
 async fn run_client(name: &str) -> peer::Result {
-    let python = installed("python3", "python3");
+    let mut python = command(installed("python3", "python3"));
     Net::create().await?;
     let node = ct_peer!().await?;
-    serving(node.clone(), 0).await?;
-    let arguments = [name.to_owned(), node.ip().to_string(), ECHO.to_string()];
-    run(command(python)
-        .args(["-c", include_str!("children.py")])
-        .args(arguments))
-    .passed();
-    Ok(())
-}
+    start_servers(node.clone(), 0).await?;
 
-/// Makes a system call fail on this thread, and on the threads that it starts.
-fn refuse(call: i64, rules: Vec<SeccompRule>, errno: i32) -> peer::Result {
-    let (refuse, architecture) = (
-        SeccompAction::Errno(errno as u32),
-        std::env::consts::ARCH.try_into()?,
-    );
-    let filter = SeccompFilter::new(
-        [(call, rules)].into(),
-        SeccompAction::Allow,
-        refuse,
-        architecture,
-    )?;
-    Ok(seccompiler::apply_filter(&BpfProgram::try_from(filter)?)?)
+    python
+        .args(["-c", include_str!("child_processes.py"), name])
+        .arg(node.ip().to_string())
+        .arg(ECHO_PORT.to_string());
+    run(&mut python).passed();
+    Ok(())
 }
 
 /// Runs a client whose packets a bug could send out of the machine. Its origin has no route out,
@@ -47,23 +32,23 @@ async fn run_without_a_route(name: &str, missing: &[i64]) -> peer::Result {
     installed("python3", "python3");
     installed("ip", "iproute2");
     let origin =
-        super::machines::origin_after("ip link set lo up", "setpriv --bounding-set=-sys_ptrace")
-            .await?;
-    Ok(origin
-        .call(run_on_one_thread, (name.to_owned(), missing.to_vec()))
-        .timeout(DEADLINE)
-        .await?)
+        start_isolated_origin("ip link set lo up", "setpriv --bounding-set=-sys_ptrace").await?;
+
+    let client = origin.call(run_on_one_thread, (name.to_owned(), missing.to_vec()));
+    Ok(client.timeout(DEADLINE).await?)
 }
 
+/// Runs the client on the calling thread, because only that thread lacks the system calls.
 #[remote]
 fn run_on_one_thread(name: String, missing: Vec<i64>) -> peer::Result {
-    missing
-        .into_iter()
-        .try_for_each(|call| refuse(call, Vec::new(), libc::ENOSYS))?;
-    tokio::runtime::Builder::new_current_thread()
+    for call in missing {
+        refuse_system_call(call, Vec::new(), libc::ENOSYS)?;
+    }
+
+    let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
-        .build()?
-        .block_on(run_client(&name))
+        .build()?;
+    runtime.block_on(run_client(&name))
 }
 
 #[peer_test]
@@ -97,6 +82,7 @@ async fn calls_that_signals_restart_succeed() -> peer::Result {
 
 #[peer_test]
 async fn calls_that_signals_restart_succeed_before_linux_5_19() -> peer::Result {
+    // Older kernels refuse this flag in the second argument of `seccomp`.
     let flag = libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
     let has_flag = SeccompCondition::new(
         1,
@@ -104,11 +90,12 @@ async fn calls_that_signals_restart_succeed_before_linux_5_19() -> peer::Result 
         SeccompCmpOp::MaskedEq(flag),
         flag,
     )?;
-    refuse(
+    refuse_system_call(
         libc::SYS_seccomp,
         vec![SeccompRule::new(vec![has_flag])?],
         libc::EINVAL,
     )?;
+
     run_client("restarted_by_signals").await
 }
 

@@ -1,4 +1,4 @@
-"""Clients that children.rs runs: python3 children.py CLIENT IP PORT. The server at that address echoes."""
+"""Clients that child_processes.rs runs: python3 child_processes.py CLIENT IP PORT. The server at that address echoes."""
 
 import asyncio
 import ctypes

@@ -1,0 +1,64 @@
+//! How the schedule of a failed run is shrunk.
+
+use peer::prelude::*;
+use support::dumps::{bundles, dumping};
+use support::outcomes::faults_in;
+use support::{Folder, run, says, under_main};
+
+use super::failed_run::{ALWAYS_FAILED, FailedRun};
+use super::replay::run_forgetful;
+
+#[peer_test(weight = 2)]
+async fn shrinking_leaves_the_fault_that_matters() {
+    let failed = run_forgetful(&[("PEER_SHRINK", "10m")]);
+    let report = failed.ran.text();
+    let last_try = report.lines().rfind(|line| line.contains(", try "));
+    says(last_try.expect(&report), &["0 faults, try 3 of 3: passed"]);
+    let result = format!("shrunk to 1 fault, {ALWAYS_FAILED}\n    kill all for");
+    says(&report, &[&result, "1 failed"]);
+    says(&failed.summary["rerun"], &["PEER_NEMESIS=", "/shrunk.txt"]);
+
+    let replayed = run_forgetful(&[("PEER_NEMESIS", failed.suggested("PEER_NEMESIS"))]);
+    replayed.ran.says(&["injected 1 of 1 fault"]);
+    let violation = failed.summary["violation"].as_str().unwrap();
+    assert_eq!(replayed.summary["violation"], violation);
+}
+
+#[peer_test]
+async fn a_rare_failure_is_retried_and_then_repeated_until_it_is_reliable() -> peer::Result {
+    let schedule = priv_dir()?.join("played.txt");
+    std::fs::write(&schedule, "peer schedule 1\nkill 0 for 1ms\nend")?;
+    let mut subject = under_main!("rarely_fails");
+    subject.env("PEER_NEMESIS", &schedule);
+
+    let failed = FailedRun::of(subject.env("PEER_SHRINK", "10m"));
+    failed
+        .ran
+        .says(&[&format!("1 fault, played 3 times, {ALWAYS_FAILED}")]);
+
+    // The first string literal of the suggested regression test is its schedule.
+    let regression_test = failed.read("regression.txt");
+    std::fs::write(schedule, regression_test.split('"').nth(1).unwrap())?;
+    let replayed = FailedRun::of(subject.env("PEER_SHRINK", "off"));
+    replayed.ran.says(&["the data is lost"]);
+    Ok(())
+}
+
+#[peer_test(weight = 2)]
+async fn shrinking_compares_first_causes_and_keeps_another_failure() {
+    let folder = Folder::new();
+    let mut subject = dumping(under_main!("one_cause_at_two_lines"), &folder);
+    let ran = run(subject.env("PEER_SHRINK", "10m")).failed();
+    ran.says(&["`kill 0 for 1ms`", ALWAYS_FAILED]);
+
+    let [(other_bundle, other_summary), (bundle, _)] = bundles(&folder);
+    assert_eq!(faults_in(bundle.join("shrunk.txt")), ["kill"]);
+    says(&other_summary["cause"], &["nothing was restarted"]);
+
+    let mut lines = ran.stderr.lines();
+    let other_failure = lines.find(|line| line.contains("the other failure: "));
+    says(
+        other_failure.expect(&ran.stderr),
+        &["nothing was restarted", other_bundle.to_str().unwrap()],
+    );
+}
