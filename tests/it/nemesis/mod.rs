@@ -2,3 +2,18 @@
 
 mod clocks;
 mod disks;
+//! The nemesis: random faults, schedules and campaigns. `examples/raft` tests it on planted bugs.
+
+mod campaigns;
+mod custom_faults;
+mod damaged_files;
+pub(crate) mod failed_run;
+mod faults;
+mod mistakes;
+mod network;
+mod overlaps;
+mod recovery;
+mod replay;
+mod roles;
+mod shrinking;
+mod triggers;
