@@ -1,1 +1,10 @@
-//! Runs under nextest, and what CI systems read.
+//! Runs under nextest, and what CI systems read: JSON, JUnit reports and GitHub's job summaries.
+//!
+//! `UPDATE_GOLDEN=1 cargo test --test it ci::formats::` writes the files in `golden/` again; read
+//! every line of the difference.
+
+mod formats;
+mod github;
+mod json;
+mod junit;
+pub(crate) mod nextest;

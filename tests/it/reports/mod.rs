@@ -1,1 +1,14 @@
-//! The cause in a report, its evidence, and bundles.
+//! The report of a failure: its cause, its evidence, its wording, and its bundle.
+//!
+//! Only `wording` pins the sentences of a report, with the files in `golden/`.
+//! `UPDATE_GOLDEN=1 cargo test --test it reports::wording::` writes them again; read every line of
+//! the difference.
+
+mod bundles;
+mod crash_dumps;
+mod evidence;
+mod lanes;
+mod pages;
+mod rerun;
+mod secrets;
+mod wording;

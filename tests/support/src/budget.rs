@@ -3,9 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::fixtures::executable;
 use crate::folder::Folder;
-use crate::process::command;
 use crate::ran::Ran;
 
 /// The maximum number of nodes at once.
@@ -27,7 +25,7 @@ pub fn fill_the_budget(commands: impl Fn() -> Vec<Command>) {
     let mut peaks = Vec::new();
     for _ in 0..RUNS {
         let folder = Folder::new();
-        let peak = most_nodes_of(commands(), &folder.path(""));
+        let peak = run_together(commands(), &folder.path("")).peak_node_count;
         assert!(peak <= BUDGET, "{peak} nodes at once");
         if peak >= BUDGET - 1 {
             return;
@@ -37,15 +35,17 @@ pub fn fill_the_budget(commands: impl Fn() -> Vec<Command>) {
     panic!("so many nodes at once in each run: {peaks:?}");
 }
 
-/// Runs the commands as [`run_together`] does. Returns the largest number of nodes that ran at
-/// once.
-pub fn most_nodes_of(commands: Vec<Command>, folder: &Path) -> usize {
-    run_together(commands, folder).0
+/// The outcome of [`run_together`].
+pub struct SharedRun {
+    /// The largest number of nodes that ran at once.
+    pub peak_node_count: usize,
+    /// The output of each command.
+    pub outputs: Vec<Ran>,
 }
 
 /// Runs the commands at the same time. Panics if one fails or selects no test, or if no node was
-/// counted. Returns the largest number of nodes that ran at once, and the output of each command.
-pub fn run_together(mut commands: Vec<Command>, folder: &Path) -> (usize, Vec<Ran>) {
+/// counted.
+pub fn run_together(mut commands: Vec<Command>, folder: &Path) -> SharedRun {
     let mut running = Vec::new();
     for (number, command) in commands.iter_mut().enumerate() {
         let output_path = folder.join(format!("output-{number}"));
@@ -68,7 +68,10 @@ pub fn run_together(mut commands: Vec<Command>, folder: &Path) -> (usize, Vec<Ra
         };
         outputs.push(ran.passed());
     }
-    (read_peak_node_count(folder), outputs)
+    SharedRun {
+        peak_node_count: read_peak_node_count(folder),
+        outputs,
+    }
 }
 
 /// Returns the largest of the counts of running nodes that the tests have written to `folder`.
@@ -79,11 +82,4 @@ fn read_peak_node_count(folder: &Path) -> usize {
         .map(|count| count.parse().unwrap())
         .max()
         .expect("a node was counted")
-}
-
-/// Returns a command that runs all tests of a target whose groups or suite reserve slots.
-pub fn holding(target: &str, arguments: &[&str]) -> Command {
-    let mut command = command(executable(target));
-    command.arg("--include-ignored").args(arguments);
-    command
 }

@@ -9,9 +9,6 @@ use serde_json::Value;
 use crate::folder::Folder;
 use crate::paths::root;
 
-/// The targets that run `tests/fixtures/suites/hanging/evidence.rs`, under our harness and under libtest.
-pub const BOTH: [&str; 2] = ["suite_hanging", "suite_hanging_stock"];
-
 /// Makes a run write its bundles and its job summary into `folder`.
 pub fn dumping(mut command: Command, folder: &Folder) -> Command {
     command
@@ -48,19 +45,30 @@ pub fn bundles<const N: usize>(folder: &Folder) -> [(PathBuf, Value); N] {
     bundles.try_into().unwrap()
 }
 
+/// The events in the timeline of a bundle.
+#[track_caller]
+pub fn timeline(bundle: &Path) -> Vec<Value> {
+    let lines = text(bundle.join("timeline.jsonl"));
+    lines
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect()
+}
+
 /// Reads a file, and names it if that fails.
 #[track_caller]
 pub fn text(file: impl AsRef<Path>) -> String {
     fs::read_to_string(&file).unwrap_or_else(|error| panic!("{}: {error}", file.as_ref().display()))
 }
 
-/// The location of the line of `evidence.rs` that contains `code`.
-pub fn location(code: &str) -> String {
-    location_in("hanging/evidence.rs", &[code]).replace("tests/fixtures/suites/hanging/", "")
+/// Returns `evidence.rs:LINE:` for the line of that scenario that contains `code`.
+#[track_caller]
+pub fn location_in_evidence(code: &str) -> String {
+    location_in("main/evidence.rs", &[code]).replace("tests/fixtures/suites/main/", "")
 }
 
-/// Returns `FILE:LINE:` for a file in `tests/fixtures/suites`. Each part of `code` is searched after the one
-/// before it, and the last one selects the line.
+/// Returns `FILE:LINE:` for a file in `tests/fixtures/suites`. Each part of `code` is searched
+/// after the one before it, and the last one selects the line.
 #[track_caller]
 pub fn location_in(file: &str, code: &[&str]) -> String {
     let file = format!("tests/fixtures/suites/{file}");

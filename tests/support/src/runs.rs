@@ -22,6 +22,14 @@ use crate::process::Stream;
 use crate::process_table::{ended, processes, signal};
 use crate::ran::Ran;
 
+/// The target that runs the scenarios of `tests/fixtures/suites/main` under `peer::main!()`.
+pub const MAIN_SUITE: &str = "suite_main";
+
+/// The target that runs some of these scenarios under libtest.
+pub const STOCK_SUITE: &str = "suite_main_stock";
+
+pub const BOTH_SUITES: [&str; 2] = [MAIN_SUITE, STOCK_SUITE];
+
 /// The longest wait for cargo, which itself waits while another build locks the target directory.
 const BUILD_LIMIT: Duration = Duration::from_secs(60 * 60);
 
@@ -134,12 +142,12 @@ pub fn own(tests: &[&str]) -> Run {
 
 /// Like [`stock`], with the `slots` of [`start`].
 pub fn stock_with(slots: Option<&Path>, tests: &[&str]) -> Run {
-    start_with_cargo("suite_hanging_stock", tests, slots)
+    start_with_cargo(STOCK_SUITE, tests, slots)
 }
 
 /// Like [`own`], with the `slots` of [`start`].
 pub fn own_with(slots: Option<&Path>, tests: &[&str]) -> Run {
-    start_with_cargo("suite_hanging", tests, slots)
+    start_with_cargo(MAIN_SUITE, tests, slots)
 }
 
 fn start_with_cargo(suite: &str, tests: &[&str], slots: Option<&Path>) -> Run {
@@ -192,13 +200,11 @@ impl Run {
         self.read_line_within(DEADLINE)
     }
 
-    /// Waits until cargo has finished its build, or has ended.
+    /// Waits until cargo has finished its build. Panics if it ends before that.
     fn wait_for_build(&mut self) {
         while !self.ran.stderr.contains("Finished") {
             let has_read = self.read_line_within(BUILD_LIMIT);
-            if !has_read {
-                return;
-            }
+            assert!(has_read, "cargo has ended early:\n{}", self.ran.text());
         }
     }
 
@@ -308,7 +314,7 @@ pub fn says_where_they_were(ran: &Ran, suite: &str) {
     let text = ran.text();
     for test in ["awaits", "blocks"] {
         let file_and_line = location_in(
-            "hanging/hanging.rs",
+            "main/hanging.rs",
             &["mod with_a_limit", &format!("async fn {test}(")],
         );
         let name = format!("hanging::with_a_limit::{test}");

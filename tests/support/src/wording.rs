@@ -1,4 +1,4 @@
-//! Words of the product that several targets need, because no typed value or stored field tells the
+//! Words of the product that several tests need, because no typed value or stored field tells the
 //! outcome.
 
 /// A peer ended although nobody had asked for that.

@@ -1,0 +1,79 @@
+//! Starts a scenario, and reads its trace while it runs. Nothing reads its output before
+//! [`TracedRun::finish`].
+
+use std::fs::File;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{Receiver, channel};
+
+use rustix::process::{Pid, Signal, kill_process};
+use support::fixtures::executable;
+use support::runs::{MAIN_SUITE, read};
+use support::{DEADLINE, Folder, Ran, within, without_harness};
+
+pub(super) struct TracedRun {
+    pub(super) child: Child,
+    /// The lines of the trace after the first one.
+    pub(super) trace: Trace,
+    /// The process id of the first test's node.
+    pub(super) node: u32,
+}
+
+pub(super) struct Trace {
+    lines: Receiver<String>,
+    _folder: Folder,
+}
+
+impl TracedRun {
+    /// Starts a scenario, and waits until one of its tests has traced the process id of its node.
+    pub(super) fn start(arguments: &[&str]) -> Self {
+        let folder = Folder::new();
+        let fifo_path = folder.fifo("trace");
+        // The fifo is opened for writing, too, so that it does not end when a test closes it.
+        let fifo = File::options().read(true).write(true).open(&fifo_path);
+        let (sender, lines) = channel();
+        read(fifo.unwrap(), move |line| sender.send(line).is_ok());
+        let trace = Trace {
+            lines,
+            _folder: folder,
+        };
+
+        let child = without_harness(&mut Command::new(executable(MAIN_SUITE)))
+            .args(arguments)
+            .env("TRACE", &fifo_path)
+            .env("RUST_BACKTRACE", "0")
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+
+        let first_line = trace.next_line();
+        let node = first_line.strip_prefix("node ").unwrap().parse().unwrap();
+        Self { child, trace, node }
+    }
+
+    /// Sends SIGINT to the test process alone.
+    pub(super) fn interrupt(&self) {
+        kill_process(Pid::from_child(&self.child), Signal::INT).unwrap();
+    }
+
+    /// Waits for the end of the run, and asserts that its node is gone. Returns its output, and the
+    /// lines of the trace that nobody has taken.
+    #[track_caller]
+    pub(super) fn finish(self) -> (Ran, Vec<String>) {
+        let Self { child, trace, node } = self;
+        let output = within("the end of the run", move || child.wait_with_output());
+        let ran = Ran::new(&output.unwrap());
+
+        let is_left = Path::new(&format!("/proc/{node}")).exists();
+        assert!(!is_left, "the node {node} is left:\n{}", ran.text());
+        (ran, trace.lines.try_iter().collect())
+    }
+}
+
+impl Trace {
+    #[track_caller]
+    pub(super) fn next_line(&self) -> String {
+        self.lines.recv_timeout(DEADLINE).unwrap()
+    }
+}
