@@ -136,8 +136,8 @@ fn under_nextest_a_failed_test_of_a_sequence_reports_that_it_ran_alone() {
     let ran = run(&mut nextest_exactly(&tests, &[MAIN_SUITE]));
     assert_tests_failed(&ran);
 
-    let note = "  no quorum\n\n    this test ran alone: nextest runs each test of a sequence in its \
-                own process, so the 2 earlier tests did not run here\n";
+    let note = "  no quorum\n\n    this test ran alone: nextest runs each test of a sequence in \
+                its own process, so the 2 earlier tests did not run here\n";
     ran.says(&[note]);
     assert_occurs(&ran.text(), "ran alone", 1);
 }
