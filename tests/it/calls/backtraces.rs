@@ -1,4 +1,4 @@
-//! Panics in a node: the message and the place arrive at once, and the backtrace when the test asks
+//! Panics in a node: the message and the location arrive at once, and the backtrace when the test asks
 //! for it.
 
 use std::fs;
@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 use peer::Call;
 use peer::prelude::*;
 use serde::de::DeserializeOwned;
-use support::*;
+use support::{
+    DEADLINE, Fifo, copy_program, for_each_connection, last_words, printed, says, server,
+};
 
 for_each_connection! {
     a_panic_is_answered_before_its_backtrace_is_read
@@ -25,50 +27,58 @@ fn explode() {
 
 /// Panics on a thread that no call waits for.
 #[remote]
-fn explode_beside() {
+fn explode_in_background() {
     std::thread::spawn(explode);
 }
 
 /// On a busy machine a backtrace takes long, and delays the end of its node.
-fn patient(connection: Connection) -> StartOptions {
+fn with_long_shutdown(connection: Connection) -> StartOptions {
     StartOptions::new()
         .connection(connection)
         .shutdown(Shutdown::HaltWithin(DEADLINE))
 }
 
-fn traced(connection: Connection) -> StartOptions {
-    patient(connection).env([("RUST_BACKTRACE", "1")])
+fn with_printed_backtraces(connection: Connection) -> StartOptions {
+    with_long_shutdown(connection).env([("RUST_BACKTRACE", "1")])
 }
 
 /// An executable that cannot resolve the names of a backtrace until the test allows it.
 ///
 /// Before the standard library resolves the first name, it opens `<executable>.dwp` for split debug
 /// information. Here that file is a fifo, so the open blocks.
-struct Gated {
+struct GatedExecutable {
     executable: PathBuf,
     gate: Fifo,
 }
 
-impl Gated {
+impl GatedExecutable {
     fn new(original: &Path) -> std::io::Result<Self> {
         let mut gate = Fifo::new();
         let executable = gate.0.clone();
         gate.0.as_mut_os_string().push(".dwp");
         fs::rename(&executable, &gate.0)?;
-        fs::hard_link(original, &executable)
-            .unwrap_or_else(|_| copy_program(original, &executable));
+
+        let linked = fs::hard_link(original, &executable);
+        if linked.is_err() {
+            copy_program(original, &executable);
+        }
         Ok(Self { executable, gate })
+    }
+
+    async fn start(&self, connection: Connection) -> peer::Result<Peer> {
+        let options = with_printed_backtraces(connection).exec(self.executable.clone());
+        Ok(peer::start_link(options).await?)
     }
 
     /// Fails unless the node is blocked at the gate or arrives there, which proves that it has
     /// resolved no name yet.
-    async fn is_still_resolving(&self, peer: &Peer) -> peer::Result {
+    async fn assert_still_resolving_and_kill(&self, peer: &Peer) -> peer::Result {
         self.gate.open().await;
         Ok(peer.kill().await?)
     }
 }
 
-impl Drop for Gated {
+impl Drop for GatedExecutable {
     fn drop(&mut self) {
         // A file that cannot be removed does not fail the test.
         let _ = fs::remove_file(&self.executable);
@@ -76,59 +86,55 @@ impl Drop for Gated {
 }
 
 async fn a_panic_is_answered_before_its_backtrace_is_read(connection: Connection) -> peer::Result {
-    is_answered_first(connection, &std::env::current_exe()?, |peer| {
-        peer.call(explode, ())
-    })
-    .await?;
+    let this_executable = std::env::current_exe()?;
+    assert_answered_first(connection, &this_executable, |peer| peer.call(explode, ())).await?;
+
     // A server with its own `main`.
-    is_answered_first::<String>(connection, &server(), |peer| {
-        peer.apply("server", "row", ("none",))
-    })
-    .await
+    let read_missing_row = |peer: &Peer| peer.apply::<String, _>("server", "row", ("none",));
+    assert_answered_first(connection, &server(), read_missing_row).await
 }
 
-async fn is_answered_first<R: DeserializeOwned>(
+async fn assert_answered_first<R: DeserializeOwned>(
     connection: Connection,
     executable: &Path,
-    panics: impl Fn(&Peer) -> Call<R>,
+    panicking_call: impl Fn(&Peer) -> Call<R>,
 ) -> peer::Result {
-    let gated = Gated::new(executable)?;
-    let peer = peer::start_link(traced(connection).exec(gated.executable.clone())).await?;
-    let error = panics(&peer).timeout(DEADLINE).await.err().unwrap();
+    let gated = GatedExecutable::new(executable)?;
+    let peer = gated.start(connection).await?;
+    let error = panicking_call(&peer).timeout(DEADLINE).await.err().unwrap();
     assert!(error.is_panic(), "{error}");
-    gated.is_still_resolving(&peer).await
+    gated.assert_still_resolving_and_kill(&peer).await
 }
 
 async fn a_panic_is_printed_before_its_backtrace(connection: Connection) -> peer::Result {
-    let gated = Gated::new(&std::env::current_exe()?)?;
-    let peer = peer::start_link(traced(connection).exec(gated.executable.clone())).await?;
-    peer.call(explode_beside, ()).await?;
+    let gated = GatedExecutable::new(&std::env::current_exe()?)?;
+    let peer = gated.start(connection).await?;
+    peer.call(explode_in_background, ()).await?;
     printed(&peer, "no quorum").await;
     says(
         last_words(&peer).await,
-        &["panicked at tests/it/call/backtraces.rs:"],
+        &["panicked at tests/it/calls/backtraces.rs:"],
     );
-    gated.is_still_resolving(&peer).await
+    gated.assert_still_resolving_and_kill(&peer).await
 }
 
 async fn a_printed_backtrace_is_whole_when_its_node_has_stopped(
     connection: Connection,
 ) -> peer::Result {
-    let peer = peer::start_link(traced(connection)).await?;
-    peer.call(explode_beside, ()).await?;
+    let peer = peer::start_link(with_printed_backtraces(connection)).await?;
+    peer.call(explode_in_background, ()).await?;
     printed(&peer, "no quorum").await;
     peer.stop().await?;
-    let words = last_words(&peer).await;
-    assert!(words.contains("backtraces::explode"), "{words}");
+    says(last_words(&peer).await, &["backtraces::explode"]);
     Ok(())
 }
 
 async fn a_backtrace_outlives_its_node(connection: Connection) -> peer::Result {
-    let peer = peer::start_link(patient(connection)).await?;
+    let peer = peer::start_link(with_long_shutdown(connection)).await?;
     let error = peer.call(explode, ()).await.unwrap_err();
     peer.stop().await?;
-    let backtrace = error.panic().unwrap().backtrace();
-    assert!(backtrace.contains("backtraces::explode"), "{backtrace}");
+
+    says(error.panic().unwrap().backtrace(), &["backtraces::explode"]);
     says(&error, &["no quorum", "backtraces::explode"]);
     Ok(())
 }
@@ -137,10 +143,8 @@ async fn a_backtrace_outlives_its_node(connection: Connection) -> peer::Result {
 #[remote]
 fn install_a_hook() {
     set_hook(Box::new(|info| {
-        println!(
-            "a hook of its own: {}",
-            info.payload().downcast_ref::<&str>().unwrap()
-        )
+        let message = info.payload().downcast_ref::<&str>().unwrap();
+        println!("a hook of its own: {message}");
     }));
 }
 
@@ -151,23 +155,23 @@ fn restore_the_default_hook() {
 
 async fn a_hook_of_the_program_keeps_place_and_backtrace(connection: Connection) -> peer::Result {
     let peer = ct_peer!({ connection: connection }).await?;
-    let is_whole = async || {
+    let assert_panic_is_complete = async || {
         let error = peer.call(explode, ()).await.unwrap_err();
         let panic = error.panic().unwrap();
-        assert!(
-            panic.location().contains("backtraces.rs:") && panic.backtrace().contains("explode"),
-            "{error}"
-        );
+        says(panic.location(), &["backtraces.rs:"]);
+        says(panic.backtrace(), &["explode"]);
     };
+
     peer.call(install_a_hook, ()).await?;
-    is_whole().await;
+    assert_panic_is_complete().await;
     printed(&peer, "a hook of its own: no quorum").await;
     assert!(
         !last_words(&peer).await.contains("panicked at"),
         "only the hook of the program prints"
     );
+
     peer.call(restore_the_default_hook, ()).await?;
-    is_whole().await;
+    assert_panic_is_complete().await;
     printed(&peer, "panicked at").await;
     Ok(())
 }

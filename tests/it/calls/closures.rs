@@ -30,10 +30,8 @@ fn spawn_without_runtime() {
 async fn closures_run_in_the_node() -> peer::Result {
     for connection in CONNECTIONS {
         let node = ct_peer!({ connection: connection }).await?;
-        assert_eq!(
-            Some(node.call(async || std::process::id(), ()).await?),
-            node.os_pid()
-        );
+        let pid = node.call(async || std::process::id(), ()).await?;
+        assert_eq!(Some(pid), node.os_pid());
         assert_eq!(node.call(|a: u32, b: u32| a - b, (5, 3)).await?, 2);
         assert_eq!(node.call(async |a: u32, b: u32| a * b, (5, 3)).await?, 15);
         assert_eq!(node.call(|n: u32| async move { n + 1 }, (5,)).await?, 6);
@@ -112,14 +110,17 @@ async fn more_closures_can_wait_than_the_node_has_threads(nodes: Nodes) -> peer:
         std::sync::LazyLock::new(|| tokio::sync::Barrier::new(COUNT));
 
     let meet = async || ALL_HERE.wait().await.is_leader();
-    let calls: Vec<_> = (1..COUNT)
-        .map(|_| sent(nodes[0].call(meet, ()).timeout(DEADLINE)))
-        .collect();
-    let last = nodes[0].call(meet, ()).timeout(DEADLINE);
-    let mut leaders = usize::from(last.await?);
-    for call in calls {
-        leaders += usize::from(call.await?);
+    let mut calls = Vec::new();
+    for _ in 1..COUNT {
+        calls.push(sent(nodes[0].call(meet, ()).timeout(DEADLINE)));
     }
+
+    let last = nodes[0].call(meet, ()).timeout(DEADLINE);
+    let mut is_leader = vec![last.await?];
+    for call in calls {
+        is_leader.push(call.await?);
+    }
+    let leaders = is_leader.iter().filter(|is_leader| **is_leader).count();
     assert_eq!(leaders, 1);
     Ok(())
 }
@@ -128,17 +129,20 @@ async fn more_closures_can_wait_than_the_node_has_threads(nodes: Nodes) -> peer:
 async fn errors_name_a_closure_by_its_location(nodes: Nodes) {
     let at_line = |line: u32| format!("{}:{line}:", file!());
 
-    let (call, line) = (nodes[0].call(|n: u32| 1 / n, (0,)), line!());
+    let line = line!() + 1;
+    let call = nodes[0].call(|n: u32| 1 / n, (0,));
     let error = call.await.unwrap_err();
     says(&error, &[&format!("call to `closure at {}", at_line(line))]);
-    assert!(error.panic().unwrap().location().contains(&at_line(line)));
+    says(error.panic().unwrap().location(), &[&at_line(line)]);
 
-    let (call, line) = (nodes[0].call(async || pending::<()>().await, ()), line!());
+    let line = line!() + 1;
+    let call = nodes[0].call(async || pending::<()>().await, ());
     let error = call.timeout(SHORT).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Timeout);
     says(&error, &[&at_line(line)]);
 
-    let (calls, line) = (nodes.call_all(async |n: u32| 1 / n, (0,)), line!());
+    let line = line!() + 1;
+    let calls = nodes.call_all(async |n: u32| 1 / n, (0,));
     let error = calls.await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Panic);
     says(&error, &[&format!("call to `closure at {}", at_line(line))]);
@@ -208,5 +212,6 @@ async fn a_synchronous_function_that_needs_tokio_gets_a_hint(nodes: Nodes) {
     says(&error, &[HINT]);
 
     let error = node.call(|n: u32| 1 / n, (0,)).await.unwrap_err();
-    assert!(error.is_panic() && !error.to_string().contains(HINT));
+    assert!(error.is_panic());
+    assert!(!error.to_string().contains(HINT), "{error}");
 }

@@ -59,15 +59,15 @@ async fn an_error_with_serde_stays_a_value(nodes: Nodes) -> peer::Result {
     Ok(())
 }
 
-fn helper() -> peer::Result<u16> {
+fn parse_bad_port() -> peer::Result<u16> {
     Ok(with_anyhow("http".to_owned())?)
 }
 
 #[peer_test]
 fn a_failure_becomes_an_ordinary_error() {
-    let location = helper().unwrap_err().location().to_string();
+    let location = parse_bad_port().unwrap_err().location().to_string();
 
-    let in_anyhow = || anyhow::Ok(helper().map_err(Failure::into_error)?);
+    let in_anyhow = || anyhow::Ok(parse_bad_port().map_err(Failure::into_error)?);
     let error = in_anyhow().unwrap_err();
     says(
         format!("{error:?}"),
@@ -75,11 +75,11 @@ fn a_failure_becomes_an_ordinary_error() {
     );
     assert_eq!(error.chain().count(), 2);
 
-    let in_box = || Ok::<_, Box<dyn Error>>(helper()?);
+    let in_box = || Ok::<_, Box<dyn Error>>(parse_bad_port()?);
     says(in_box().unwrap_err(), &["no port", &location]);
 }
 
-#[test]
+#[peer_test]
 fn all_other_errors_are_ordinary() {
     fn enters_anyhow<E: Into<anyhow::Error>>() {}
     enters_anyhow::<peer::Error>();

@@ -1,1 +1,20 @@
-//! Calls, objects, messages and barriers.
+//! Running code in nodes and coordinating it: calls, casts, objects, messages, barriers and waits.
+
+mod backtraces;
+mod barriers;
+mod basics;
+mod closures;
+mod each;
+mod error_libraries;
+mod eventually;
+mod everywhere;
+mod large;
+mod mailboxes;
+mod nested_peers;
+mod objects;
+mod panics;
+mod refused;
+mod returned_errors;
+mod several_nodes;
+mod unavailable_nodes;
+mod values;

@@ -76,7 +76,10 @@ async fn the_calls_of_an_object_run_in_their_order(nodes: Nodes) -> peer::Result
     };
 
     let _first = sent(wait_for_go(&list));
-    let pushes: Vec<_> = (0..500).map(|n| sent(list.with(n, push))).collect();
+    let mut pushes = Vec::new();
+    for n in 0..500 {
+        pushes.push(sent(list.with(n, push)));
+    }
     nodes[0].send("go", ());
 
     let pushed = list.release_with((), async |list, ()| list);
@@ -110,8 +113,12 @@ async fn the_last_handle_drops_the_object_after_its_calls(nodes: Nodes) -> peer:
     assert_eq!(dropped.recv_within(DEADLINE).await?, 1);
 
     let counter = nodes[0].hold(dropped.address(), Counter::new).await?;
-    let abandoned = (sent(wait_for_go(&counter)), sent(add(&counter, 3)));
-    drop((counter, abandoned));
+    let abandoned_wait = sent(wait_for_go(&counter));
+    let abandoned_add = sent(add(&counter, 3));
+    drop(counter);
+    drop(abandoned_wait);
+    drop(abandoned_add);
+
     // A call sends the drop at once, so that it arrives before the earlier calls have ended.
     goes_on(&nodes[0]).await;
     nodes[0].send("go", ());
@@ -196,8 +203,8 @@ async fn a_call_that_waits_holds_up_only_its_own_object(nodes: Nodes) -> peer::R
 
     let error = add(&awaiting, 1).timeout(SHORT).await.unwrap_err();
     assert!(error.is_timeout());
-    let user = format!("which the call to `closure at {}:{line}:", file!());
-    says(&error, &[&user]);
+    let blocking_call = format!("which the call to `closure at {}:{line}:", file!());
+    says(&error, &[&blocking_call]);
 
     node.call(open_gate, ()).await?;
     block.await?;
@@ -237,8 +244,8 @@ async fn panics_and_errors_reach_the_caller(nodes: Nodes) -> peer::Result {
     }
 
     let node = &nodes[0];
-    let unmade = node.hold((), async |()| Ok("http".parse::<u16>()?)).await;
-    assert_eq!(unmade.unwrap_err().kind(), ErrorKind::Returned);
+    let failed_hold = node.hold((), async |()| Ok("http".parse::<u16>()?)).await;
+    assert_eq!(failed_hold.unwrap_err().kind(), ErrorKind::Returned);
 
     let (counter, _) = counter(node).await?;
     let check = counter.with(2, async |counter, n| assert_eq!(counter.add(1), n));

@@ -1,7 +1,25 @@
-//! Panics, stack overflows, SIGPIPE, results that are errors, and messages that are too large.
+//! Panics and stack overflows of called functions.
 
 use peer::prelude::*;
-use support::*;
+use serde::{Deserialize, Serialize};
+use support::{CONNECTIONS, for_each_connection, goes_on, gone, last_words, says};
+
+/// A part of the location of each panic in this file.
+const THIS_FILE: &str = "calls/panics.rs:";
+
+for_each_connection! {
+    panics_in_drop_are_reported
+    a_panic_while_panicking_ends_the_node
+    a_killed_task_is_reported
+}
+
+#[track_caller]
+fn panic_of(error: &peer::Error) -> &peer::RemotePanic {
+    let Some(panic) = error.panic() else {
+        panic!("no panic: {error}")
+    };
+    panic
+}
 
 #[remote]
 fn overflow(depth: u64) -> u64 {
@@ -21,59 +39,22 @@ async fn overflow_later() -> u64 {
 
 #[peer_test]
 async fn a_stack_overflow_is_reported() -> peer::Result {
-    for connection in [Connection::StandardIo, Connection::Tcp(0)] {
-        for later in [false, true] {
+    for connection in CONNECTIONS {
+        for is_async in [false, true] {
             let peer = ct_peer!({ connection: connection }).await?;
-            let error = if later {
-                peer.call(overflow_later, ()).await.unwrap_err()
+            let call = if is_async {
+                peer.call(overflow_later, ())
             } else {
-                peer.call(overflow, (0,)).await.unwrap_err()
+                peer.call(overflow, (0,))
             };
+
+            let error = call.await.unwrap_err();
             assert_eq!(error.down_reason(), Some(&Reason::Killed(6)), "{error}");
             assert_eq!(gone(&peer).await, Reason::Killed(6));
-            let words = last_words(&peer).await;
-            assert!(words.contains("overflowed its stack"), "{words}");
+            says(last_words(&peer).await, &["overflowed its stack"]);
         }
     }
     Ok(())
-}
-
-#[remote]
-fn write_to_a_closed_pipe() -> String {
-    use std::io::Write;
-    let mut child = std::process::Command::new("true")
-        .stdin(std::process::Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut pipe = child.stdin.take().unwrap();
-    child.wait().unwrap();
-    format!(
-        "{:?}",
-        pipe.write_all(b"nobody reads this").unwrap_err().kind()
-    )
-}
-
-#[peer_test]
-async fn sigpipe_is_ignored() -> peer::Result {
-    let peer = ct_peer!().await?;
-    assert_eq!(peer.call(write_to_a_closed_pipe, ()).await?, "BrokenPipe");
-    assert_eq!(peer.call(sum, (vec![1],)).await?, 1);
-    peer.stop().await?;
-    Ok(())
-}
-
-#[remote]
-async fn fails_in_a_task(number: u32) -> u32 {
-    let task = tokio::spawn(deep_in_a_task(number));
-    match task.await {
-        Ok(number) => number,
-        Err(error) => std::panic::resume_unwind(error.into_panic()),
-    }
-}
-
-async fn deep_in_a_task(number: u32) -> u32 {
-    tokio::task::yield_now().await;
-    explode(number)
 }
 
 #[inline(never)]
@@ -81,27 +62,54 @@ fn explode(number: u32) -> u32 {
     panic!("task {number} exploded");
 }
 
+#[remote]
+async fn fails_in_a_task(number: u32) -> u32 {
+    let task = tokio::spawn(async move {
+        tokio::task::yield_now().await;
+        explode(number)
+    });
+    match task.await {
+        Ok(number) => number,
+        Err(error) => std::panic::resume_unwind(error.into_panic()),
+    }
+}
+
 #[peer_test]
 async fn a_panic_in_an_awaited_task_is_reported() -> peer::Result {
     let peer = ct_peer!().await?;
-    let calls: Vec<_> = (0..20)
-        .map(|number| tokio::spawn(peer.call(fails_in_a_task, (number,))))
-        .collect();
+    let mut calls = Vec::new();
+    for number in 0..20 {
+        calls.push(tokio::spawn(peer.call(fails_in_a_task, (number,))));
+    }
+
     for (number, call) in calls.into_iter().enumerate() {
         let error = call.await?.unwrap_err();
-        let panic = error.panic().unwrap_or_else(|| panic!("no panic: {error}"));
+        let panic = panic_of(&error);
         assert_eq!(panic.message(), format!("task {number} exploded"));
-        assert!(
-            panic.location().contains("panics.rs:"),
-            "{}",
-            panic.location()
-        );
-        assert!(
-            panic.backtrace().contains("explode"),
-            "{}",
-            panic.backtrace()
-        );
+        says(panic.location(), &[THIS_FILE]);
+        says(panic.backtrace(), &["explode"]);
     }
+    peer.stop().await?;
+    Ok(())
+}
+
+#[remote]
+async fn kills_its_task() -> u32 {
+    let task = tokio::spawn(std::future::pending::<u32>());
+    #[expect(clippy::disallowed_methods, reason = "this is no destructor")]
+    task.abort();
+    task.await.expect("a task that nobody aborts")
+}
+
+async fn a_killed_task_is_reported(connection: Connection) -> peer::Result {
+    let peer = ct_peer!({ connection: connection }).await?;
+    let error = peer.call(kills_its_task, ()).await.unwrap_err();
+    says(
+        panic_of(&error).message(),
+        &["a task that nobody aborts", "Cancelled"],
+    );
+
+    goes_on(&peer).await;
     peer.stop().await?;
     Ok(())
 }
@@ -128,131 +136,97 @@ fn fails_with_many_words() {
 async fn panics_of_other_threads_and_kinds_are_reported() -> peer::Result {
     let peer = ct_peer!().await?;
     let error = peer.call(fails_in_a_thread, ()).await.unwrap_err();
-    let panic = error.panic().unwrap();
+    let panic = panic_of(&error);
     assert_eq!(panic.message(), "task 99 exploded");
-    assert!(
-        panic.location().contains("panics.rs:") && panic.backtrace().contains("explode"),
-        "{error}"
-    );
+    says(panic.location(), &[THIS_FILE]);
+    says(panic.backtrace(), &["explode"]);
 
     let error = peer.call(fails_with_a_number, ()).await.unwrap_err();
-    let panic = error.panic().unwrap();
+    let panic = panic_of(&error);
     assert_eq!(panic.message(), "a panic whose payload is not text");
-    assert!(panic.location().contains("panics.rs:"), "{error}");
+    says(panic.location(), &[THIS_FILE]);
 
     let error = peer.call(fails_with_many_words, ()).await.unwrap_err();
-    assert_eq!(error.panic().unwrap().message().len(), 100_000);
-    assert_eq!(peer.call(sum, (vec![1],)).await?, 1);
+    assert_eq!(panic_of(&error).message().len(), 100_000);
+
+    goes_on(&peer).await;
     peer.stop().await?;
     Ok(())
 }
 
-struct Bomb;
+/// Panics when it is dropped.
+#[derive(Debug, Serialize, Deserialize)]
+struct Bomb(String);
 
 impl Drop for Bomb {
     fn drop(&mut self) {
-        panic!("a bomb was dropped");
+        panic!("dropped {}", self.0);
     }
 }
 
 #[remote]
-fn drops_a_bomb() -> u32 {
-    let _bomb = Bomb;
+fn drops_a_local() -> u32 {
+    let _bomb = Bomb("a local".to_owned());
     1
 }
 
-#[peer_test]
-async fn a_panic_in_drop_is_reported() -> peer::Result {
-    let peer = ct_peer!().await?;
-    let error = peer.call(drops_a_bomb, ()).await.unwrap_err();
-    let panic = error.panic().unwrap_or_else(|| panic!("no panic: {error}"));
-    assert_eq!(panic.message(), "a bomb was dropped");
-    assert!(
-        panic.location().contains("panics.rs:") && panic.backtrace().contains("drops_a_bomb"),
-        "{error}"
-    );
-    assert_eq!(peer.call(sum, (vec![1],)).await?, 1);
+#[remote]
+fn drops_its_result() -> Bomb {
+    Bomb("its result".to_owned())
+}
+
+#[remote]
+async fn drops_after_waiting() {
+    let _bomb = Bomb("after waiting".to_owned());
+    tokio::task::yield_now().await;
+}
+
+#[remote]
+async fn drops_its_result_later() -> Bomb {
+    tokio::task::yield_now().await;
+    Bomb("its result later".to_owned())
+}
+
+async fn panics_in_drop_are_reported(connection: Connection) -> peer::Result {
+    #[track_caller]
+    fn assert_panicked_here(error: &peer::Error, message: &str) {
+        assert_eq!(panic_of(error).message(), message);
+        says(panic_of(error).location(), &[THIS_FILE]);
+    }
+
+    let peer = ct_peer!({ connection: connection }).await?;
+    let error = peer.call(drops_a_local, ()).await.unwrap_err();
+    assert_panicked_here(&error, "dropped a local");
+    says(panic_of(&error).backtrace(), &["drops_a_local"]);
+
+    let error = peer.call(drops_its_result, ()).await.unwrap_err();
+    assert_panicked_here(&error, "dropped its result");
+
+    let error = peer.call(drops_after_waiting, ()).await.unwrap_err();
+    assert_panicked_here(&error, "dropped after waiting");
+
+    let error = peer.call(drops_its_result_later, ()).await.unwrap_err();
+    assert_panicked_here(&error, "dropped its result later");
+
+    goes_on(&peer).await;
     peer.stop().await?;
     Ok(())
 }
 
 #[remote]
-fn divide(a: u32, b: u32) -> Result<u32, String> {
-    a.checked_div(b).ok_or_else(|| "by zero".to_owned())
+fn panics_while_panicking() {
+    let _bomb = Bomb("while panicking".to_owned());
+    panic!("the first panic");
 }
 
-fn not_remote() -> u32 {
-    1
-}
-
-#[peer_test]
-async fn results_arrive_as_they_are() -> peer::Result {
-    let peer = ct_peer!().await?;
-    assert_eq!(peer.call(divide, (6, 3)).await?, Ok(2));
-    assert_eq!(peer.call(divide, (1, 0)).await?, Err("by zero".to_owned()));
-    assert_eq!(
-        peer.apply::<Result<u32, String>, _>(module_path!(), "divide", (6, 3))
-            .await?,
-        Ok(2)
-    );
-    let error = peer
-        .apply::<u32, _>(module_path!(), "divide", ("six", 3))
-        .await
-        .unwrap_err();
+async fn a_panic_while_panicking_ends_the_node(connection: Connection) -> peer::Result {
+    let peer = ct_peer!({ connection: connection }).await?;
+    let error = peer.call(panics_while_panicking, ()).await.unwrap_err();
+    assert_eq!(error.down_reason(), Some(&Reason::Killed(6)), "{error}");
     assert!(
-        error.is_badarg() && error.to_string().contains("divide(a: u32, b: u32)"),
-        "{error}"
+        error.to_string().contains("\n    | "),
+        "the output is missing: {error}"
     );
-    let error = peer
-        .apply::<u32, _>("elsewhere", "divide", (6, 3))
-        .await
-        .unwrap_err();
-    assert!(
-        error.is_undef() && error.to_string().contains("panics::divide"),
-        "{error}"
-    );
-    let error = peer.call(not_remote, ()).await.unwrap_err();
-    assert!(
-        error.is_undef() && error.to_string().contains("#[remote]"),
-        "{error}"
-    );
-    peer.stop().await?;
-    Ok(())
-}
-
-#[remote]
-fn grow(bytes: usize) -> Vec<u8> {
-    vec![7; bytes]
-}
-
-#[remote]
-fn shrink(bytes: Vec<u8>) -> usize {
-    bytes.len()
-}
-
-#[peer_test]
-async fn messages_too_large_are_reported_both_ways() -> peer::Result {
-    for connection in [Connection::StandardIo, Connection::Tcp(0)] {
-        let peer = ct_peer!({ connection: connection, frame_limit: 4096 }).await?;
-        let error = peer.call(grow, (5000,)).await.unwrap_err();
-        assert!(
-            error.is_too_large() && error.to_string().contains("frame_limit"),
-            "{error}"
-        );
-        let error = peer.call(shrink, (vec![0; 5000],)).await.unwrap_err();
-        assert!(
-            error.is_too_large() && error.to_string().contains("frame_limit"),
-            "{error}"
-        );
-        assert_eq!(peer.call(grow, (3000,)).await?.len(), 3000);
-        assert_eq!(peer.call(shrink, (vec![0; 3000],)).await?, 3000);
-        peer.stop().await?;
-
-        let peer = ct_peer!({ connection: connection }).await?;
-        let large = 4 << 20;
-        let bytes = peer.call(grow, (large,)).timeout(DEADLINE).await?;
-        assert_eq!(peer.call(shrink, (bytes,)).timeout(DEADLINE).await?, large);
-        peer.stop().await?;
-    }
+    assert_eq!(gone(&peer).await, Reason::Killed(6));
     Ok(())
 }

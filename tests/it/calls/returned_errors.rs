@@ -4,7 +4,7 @@ use std::error::Error;
 use std::fmt;
 
 use peer::prelude::*;
-use support::*;
+use support::{DEADLINE, printed, says};
 
 const HERE: &str = module_path!();
 
@@ -24,6 +24,7 @@ impl Error for NoConfig {
     }
 }
 
+/// `#[remote]` must recognize the error type behind an alias.
 type Stored<T> = peer::Result<T>;
 
 #[remote]
@@ -51,22 +52,20 @@ async fn ask_another() -> peer::Result<String> {
 
 #[peer_test(nodes = 1)]
 async fn a_call_fails_with_the_error_that_the_function_returned(nodes: Nodes) -> peer::Result {
-    let (node, missing) = (&nodes[0], || ("/no/such/file".to_owned(),));
-    let errors = [
-        (node.call(read, missing()).await, "read"),
-        (node.call(read_later, missing()).await, "read_later"),
-        (node.apply(HERE, "read", missing()).await, "read"),
-        (
-            node.apply(HERE, "read_later", missing()).await,
-            "read_later",
-        ),
+    let node = &nodes[0];
+    let missing = || ("/no/such/file".to_owned(),);
+    let calls = [
+        (node.call(read, missing()), "read"),
+        (node.call(read_later, missing()), "read_later"),
+        (node.apply(HERE, "read", missing()), "read"),
+        (node.apply(HERE, "read_later", missing()), "read_later"),
     ];
-    for (result, name) in errors {
-        let error = result.unwrap_err();
-        assert!(
-            error.is_returned() && !error.is_panic() && !error.is_codec(),
-            "{error}"
-        );
+    for (call, name) in calls {
+        let error = call.await.unwrap_err();
+        assert!(error.is_returned(), "{error}");
+        assert!(!error.is_panic(), "{error}");
+        assert!(!error.is_codec(), "{error}");
+
         let called = format!("call to `{HERE}::{name}` on node `{}` failed", node.node());
         says(
             &error,
@@ -74,42 +73,31 @@ async fn a_call_fails_with_the_error_that_the_function_returned(nodes: Nodes) ->
                 &called,
                 "the store has no configuration",
                 "caused by: No such file",
-                "at tests/it/call/errors.rs:",
+                "at tests/it/calls/returned_errors.rs:",
             ],
         );
     }
-    let text: String = node.call(read, ("/proc/self/comm".to_owned(),)).await?;
-    assert_eq!(
-        node.apply::<String, _>(HERE, "read_later", ("/proc/self/comm",))
-            .await?,
-        text
-    );
+
+    let called: String = node.call(read, ("/proc/self/comm".to_owned(),)).await?;
+    let applied: String = node.apply(HERE, "read_later", ("/proc/self/comm",)).await?;
+    assert_eq!(applied, called);
     Ok(())
 }
 
 #[peer_test(nodes = 1)]
 async fn an_error_that_passes_two_nodes_names_both(nodes: Nodes) {
-    let error = nodes[0]
-        .call(ask_another, ())
-        .timeout(DEADLINE)
-        .await
-        .unwrap_err();
-    says(
-        &error,
-        &[
-            "errors::ask_another",
-            &nodes[0].node(),
-            "errors::read` on node",
-            "No such file",
-        ],
-    );
+    let call = nodes[0].call(ask_another, ()).timeout(DEADLINE);
+    let error = call.await.unwrap_err();
+    says(&error, &["errors::ask_another", &nodes[0].node()]);
+    says(&error, &["errors::read` on node", "No such file"]);
 }
 
 #[peer_test]
 async fn an_error_beyond_the_limit_is_cut() -> peer::Result {
     let node = ct_peer!({ frame_limit: 4096 }).await?;
     let error = node.call(fail, (5000,)).await.unwrap_err();
-    assert!(error.is_returned() && !error.is_too_large(), "{error}");
+    assert!(error.is_returned(), "{error}");
+    assert!(!error.is_too_large(), "{error}");
     says(&error, &["xxx"]);
     Ok(())
 }

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use peer::prelude::*;
-use support::*;
+use support::{DEADLINE, says, sent};
 
 static LEVEL: AtomicU32 = AtomicU32::new(0);
 
@@ -30,9 +30,9 @@ fn name() -> String {
 
 #[remote]
 async fn fail_with_message() -> peer::Result {
-    Err(mailbox::<String>("error")
-        .recv_within(peer::UNLIMITED)
-        .await?)?
+    let inbox = mailbox::<String>("error");
+    let message = inbox.recv_within(peer::UNLIMITED).await?;
+    Err(message)?
 }
 
 #[remote]
@@ -63,18 +63,11 @@ async fn the_error_begins_with_the_first_failure_and_lists_the_others(
 #[peer_test(nodes = 2, strict)]
 async fn the_calls_take_a_time_limit(nodes: Nodes) {
     let limit = Duration::from_millis(7);
-    says(
-        nodes
-            .call_all(fail_with_message, ())
-            .timeout(limit)
-            .await
-            .unwrap_err(),
-        &["7ms"],
-    );
-    let results = nodes
-        .try_call_all(fail_with_message, ())
-        .timeout(limit)
-        .await;
+    let calls = nodes.call_all(fail_with_message, ()).timeout(limit);
+    says(calls.await.unwrap_err(), &["7ms"]);
+
+    let calls = nodes.try_call_all(fail_with_message, ()).timeout(limit);
+    let results = calls.await;
     assert_eq!(results.len(), nodes.len());
     for result in results {
         says(result.unwrap_err(), &["7ms"]);
@@ -97,14 +90,11 @@ async fn any_selection_can_be_called(nodes: Nodes) -> peer::Result {
     };
 
     assert_eq!(nodes[..2].call_all(name, ()).await?, names);
-    assert_eq!(
-        survivors().collect::<Nodes>().call_all(name, ()).await?,
-        names
-    );
-    assert_eq!(
-        survivors().collect::<Vec<_>>().call_all(name, ()).await?,
-        names
-    );
+    let as_nodes: Nodes = survivors().collect();
+    assert_eq!(as_nodes.call_all(name, ()).await?, names);
+    let as_references: Vec<&Peer> = survivors().collect();
+    assert_eq!(as_references.call_all(name, ()).await?, names);
+
     let results = nodes[1..].try_call_all(name, ()).await;
     assert!(matches!(&results[..], [Ok(_), Err(error)] if error.is_noconnection()));
     Ok(())
@@ -123,39 +113,26 @@ async fn agree_waits_for_one_positive_answer(nodes: Nodes) -> peer::Result {
     assert!(nodes.agree(DEADLINE, has_risen, ()).await?);
 
     nodes[0].call(set_level, (0,)).await?;
-    assert_eq!(
-        tokio::spawn(async move { nodes.agree(DEADLINE, rising_level, ()).await }).await??,
-        5
-    );
+    let agreement = tokio::spawn(async move { nodes.agree(DEADLINE, rising_level, ()).await });
+    assert_eq!(agreement.await??, 5);
     Ok(())
 }
 
 #[peer_test(nodes = 2, strict)]
 async fn a_disagreement_shows_each_answer(nodes: Nodes) {
-    let error = nodes
-        .agree(Duration::from_secs(2), name, ())
-        .await
-        .unwrap_err();
-    assert!(error.is_timeout());
+    let agreement = nodes.agree(Duration::from_secs(2), name, ());
+    let error = agreement.await.unwrap_err();
+    assert!(error.is_timeout(), "{error}");
     says(error, &[file!(), &nodes[0].node(), &nodes[1].node()]);
-    assert!(
-        nodes[..0]
-            .agree(DEADLINE, name, ())
-            .await
-            .unwrap_err()
-            .is_badarg()
-    );
+
+    let without_nodes = nodes[..0].agree(DEADLINE, name, ()).await;
+    assert!(without_nodes.unwrap_err().is_badarg());
 }
 
 #[peer_test(nodes = 2, strict)]
 async fn a_panic_ends_the_wait_for_agreement(nodes: Nodes) {
-    assert!(
-        nodes
-            .agree(DEADLINE, always_panic, ())
-            .await
-            .unwrap_err()
-            .is_panic()
-    );
+    let error = nodes.agree(DEADLINE, always_panic, ()).await.unwrap_err();
+    assert!(error.is_panic(), "{error}");
 }
 
 #[remote]

@@ -1,27 +1,31 @@
 //! A participant that cannot arrive gets an error at once. The others are not affected.
 
-use super::*;
+use std::pin::pin;
+
+use peer::prelude::*;
+use support::{SHORT, says};
+
+use super::participants::{Among, NodeWait};
 
 #[peer_test(nodes = 1)]
 async fn a_participant_counts_once(nodes: Nodes) -> peer::Result {
-    let call = waits_at(&nodes[0], "loaded").await?;
-    let reported = nodes[0]
-        .call(meet, ("loaded".to_owned(), Who::All))
-        .await?
-        .unwrap_err();
-    assert!(reported.is_barrier && !reported.is_timeout, "{reported:?}");
+    let first = NodeWait::arrive(&nodes[0], "loaded", Among::All).await?;
+    let second = NodeWait::spawn(&nodes[0], "loaded", Among::All);
+    let error = second.error().await?;
+    assert!(error.is_barrier, "{error:?}");
+    assert!(!error.is_timeout, "{error:?}");
     says(
-        &reported.text,
+        &error.text,
         &[
             "barrier `loaded` failed: this participant is already waiting at this barrier, and \
              counts only once",
             "`.parties(n)`",
         ],
     );
-    assert!(!call.is_finished());
+
+    assert!(!first.is_finished());
     peer::barrier("loaded").await?;
-    assert_eq!(call.await??, Ok(()));
-    Ok(())
+    first.passed().await
 }
 
 #[peer_test]
@@ -35,6 +39,7 @@ async fn a_barrier_without_participants_is_refused() -> peer::Result {
             "`Peer::barrier`",
         ],
     );
+
     let node = ct_peer!().await?;
     node.stop().await?;
     let error = peer::barrier("loaded").await.unwrap_err();
@@ -63,7 +68,7 @@ async fn a_test_takes_no_part_among_nodes(nodes: Nodes) -> peer::Result {
 
 #[peer_test(nodes = 1)]
 async fn names_and_numbers_are_checked(_nodes: Nodes) -> peer::Result {
-    for (barrier, what) in [
+    for (barrier, message) in [
         (
             peer::barrier(""),
             "barrier `` failed: a barrier needs a name",
@@ -78,15 +83,15 @@ async fn names_and_numbers_are_checked(_nodes: Nodes) -> peer::Result {
         ),
     ] {
         let error = barrier.await.unwrap_err();
-        assert!(error.is_bad_option() && !error.is_barrier(), "{error}");
-        says(error, &[what]);
+        assert!(error.is_bad_option(), "{error}");
+        assert!(!error.is_barrier(), "{error}");
+        says(error, &[message]);
     }
+
+    // The longest name and the largest number are accepted.
     peer::barrier(&"x".repeat(256)).parties(1).await?;
-    let error = peer::barrier("loaded")
-        .parties(usize::MAX)
-        .timeout(SHORT)
-        .await
-        .unwrap_err();
+    let barrier = peer::barrier("loaded").parties(usize::MAX).timeout(SHORT);
+    let error = barrier.await.unwrap_err();
     assert!(error.is_timeout(), "{error}");
     says(error, &["4294967294 of 4294967295 parties"]);
     Ok(())
@@ -95,15 +100,15 @@ async fn names_and_numbers_are_checked(_nodes: Nodes) -> peer::Result {
 #[peer_test]
 async fn a_thread_can_enter_the_scope_of_a_barrier() {
     let scope = peer::scope().unwrap();
-    let entered = std::thread::spawn(move || {
+    let thread = std::thread::spawn(move || {
         let _entered = scope.enter();
         peer::barrier("loaded").parties(1).wait()
     });
-    entered.join().unwrap().unwrap();
+    thread.join().unwrap().unwrap();
 }
 
 #[peer_test(nodes = 1)]
-async fn it_is_polled_once(_nodes: Nodes) -> peer::Result {
+async fn a_passed_barrier_cannot_be_polled_again(_nodes: Nodes) -> peer::Result {
     let mut barrier = pin!(peer::barrier("loaded").parties(1));
     barrier.as_mut().await?;
     says(

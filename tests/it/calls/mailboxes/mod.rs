@@ -1,6 +1,6 @@
-//! Messages in both directions.
+//! Messages between a test and its nodes, and between nodes.
 
 mod groups;
 mod messages;
-mod refused;
 mod traffic;
+mod undeliverable;

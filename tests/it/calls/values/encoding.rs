@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::{self, Debug};
 
+use peer::peer_test;
 use peer_node::api::value::{
     decode, decode_by_name, decode_same_type, describe, encode, is_negative,
 };
@@ -12,23 +13,24 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_bytes::ByteBuf;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
+use support::says;
 
 use super::assert_same;
 use super::samples::{Status, case, present};
 
 /// Checks the decoders of typed calls and of messages.
 #[track_caller]
-fn arrives<T: Serialize + DeserializeOwned + Debug>(sent: T) {
+fn assert_arrives<T: Serialize + DeserializeOwned + Debug>(sent: T) {
     let bytes = encode(&sent).unwrap();
     assert_same(&decode(&bytes).unwrap(), &sent);
     assert_same(&decode_same_type(&bytes).unwrap(), &sent);
 }
 
 #[track_caller]
-fn arrives_by_name<T: Serialize + DeserializeOwned + Debug>(sent: T) {
+fn assert_arrives_by_name<T: Serialize + DeserializeOwned + Debug>(sent: T) {
     let arrived = converted(&sent).unwrap_or_else(|error| panic!("{sent:?}: {error}"));
     assert_same(&arrived, &sent);
-    arrives(sent);
+    assert_arrives(sent);
 }
 
 fn converted<T: DeserializeOwned>(sent: impl Serialize) -> Result<T, String> {
@@ -41,14 +43,14 @@ enum Tagged<T> {
     Only { inner: T },
 }
 
-#[test]
+#[peer_test]
 fn random_values_arrive() {
     for seed in 0..3_000 {
-        arrives_by_name(case(seed));
+        assert_arrives_by_name(case(seed));
     }
 }
 
-#[test]
+#[peer_test]
 fn types_that_rely_on_json_arrive() {
     fn through_value<'de, T: DeserializeOwned, D: Deserializer<'de>>(
         from: D,
@@ -78,24 +80,24 @@ fn types_that_rely_on_json_arrive() {
             0.1_f32,
         ))
     };
-    arrives_by_name(mixed());
-    arrives_by_name(Tagged::Only { inner: mixed() });
-    arrives_by_name(Body::Binary(ByteBuf::from("valid UTF-8")));
-    arrives_by_name((Patch::<u8> { age: Some(None) }, Some(None::<u8>)));
-    arrives_by_name((Patch::<Value> { age: Some(None) }, Some(Value::Null)));
-    arrives_by_name((
+    assert_arrives_by_name(mixed());
+    assert_arrives_by_name(Tagged::Only { inner: mixed() });
+    assert_arrives_by_name(Body::Binary(ByteBuf::from("valid UTF-8")));
+    assert_arrives_by_name((Patch::<u8> { age: Some(None) }, Some(None::<u8>)));
+    assert_arrives_by_name((Patch::<Value> { age: Some(None) }, Some(Value::Null)));
+    assert_arrives_by_name((
         Tagged::Only {
             inner: Patch::<u8> { age: Some(None) },
         },
         Some(()),
     ));
-    arrives_by_name(Tagged::Only {
+    assert_arrives_by_name(Tagged::Only {
         inner: (Patch::<u8> { age: Some(None) }, BTreeMap::from([(1, 2)])),
     });
-    arrives_by_name(RawValue::from_string("[1,  2]".to_owned()).unwrap());
+    assert_arrives_by_name(RawValue::from_string("[1,  2]".to_owned()).unwrap());
 }
 
-#[test]
+#[peer_test]
 fn types_that_read_other_names_than_they_write_arrive() {
     #[derive(Debug, Serialize, Deserialize)]
     #[serde(rename_all(serialize = "camelCase"))]
@@ -122,16 +124,16 @@ fn types_that_read_other_names_than_they_write_arrive() {
         leader_id: Option<u8>,
     }
 
-    arrives(WithAlias {
+    assert_arrives(WithAlias {
         term: 2,
         leader_id: Some(1),
     });
-    arrives(Role::Follower);
-    arrives(Role::Leader {
+    assert_arrives(Role::Follower);
+    assert_arrives(Role::Leader {
         lease: Some(1),
         term: Some(2),
     });
-    arrives(Role::Leader {
+    assert_arrives(Role::Leader {
         lease: None,
         term: Some(2),
     });
@@ -141,7 +143,7 @@ fn types_that_read_other_names_than_they_write_arrive() {
     assert_eq!(decode::<Loads>(&encode(&loads).unwrap()).unwrap(), loads);
 }
 
-#[test]
+#[peer_test]
 fn a_struct_that_reads_only_a_sequence_arrives() {
     #[derive(Debug, Serialize)]
     struct Point {
@@ -167,10 +169,10 @@ fn a_struct_that_reads_only_a_sequence_arrives() {
         }
     }
 
-    arrives(Point { x: 3 });
+    assert_arrives(Point { x: 3 });
 }
 
-#[test]
+#[peer_test]
 fn what_a_type_does_not_read_never_becomes_its_neighbour() {
     #[derive(Debug, Serialize, Deserialize)]
     enum State {
@@ -194,36 +196,35 @@ fn what_a_type_does_not_read_never_becomes_its_neighbour() {
         token: String,
     }
 
-    arrives(Login {
+    assert_arrives(Login {
         token: String::new(),
     });
-    assert_eq!(
-        decode_same_type::<Login>(
-            &encode(&Login {
-                token: "secret".to_owned()
-            })
-            .unwrap()
-        )
-        .unwrap()
-        .token,
-        ""
-    );
-    arrives(State::Shared);
-    let local = encode(&State::Local).unwrap();
-    assert!(decode::<State>(&local).is_err() && decode_same_type::<State>(&local).is_err());
+    let login = Login {
+        token: "secret".to_owned(),
+    };
+    let arrived: Login = decode_same_type(&encode(&login).unwrap()).unwrap();
+    assert_eq!(arrived.token, "");
 
-    let user = encode(&User {
+    assert_arrives(State::Shared);
+    let local = encode(&State::Local).unwrap();
+    assert!(decode::<State>(&local).is_err());
+    assert!(decode_same_type::<State>(&local).is_err());
+
+    let user = User {
         id: 1,
         age: 2,
         secret: 3,
-    })
-    .unwrap();
-    for User { id, age, secret } in [decode(&user).unwrap(), decode_same_type(&user).unwrap()] {
-        assert_eq!([id, age, secret], [0, 2, 0]);
+    };
+    let bytes = encode(&user).unwrap();
+    for decoder in [decode::<User>, decode_same_type] {
+        let arrived = decoder(&bytes).unwrap();
+        assert_eq!(arrived.id, 0, "it is not read");
+        assert_eq!(arrived.age, 2);
+        assert_eq!(arrived.secret, 0, "it is not written");
     }
 }
 
-#[test]
+#[peer_test]
 fn a_value_does_not_trade_places_with_a_default() {
     #[derive(Debug, Serialize, Deserialize)]
     struct Account {
@@ -240,11 +241,13 @@ fn a_value_does_not_trade_places_with_a_default() {
         balance: 0,
         pin: 3,
     };
-    let Account { id, balance, pin } = decode(&encode(&sent).unwrap()).unwrap();
-    assert_eq!([id, balance, pin], [0, 0, 0]);
+    let arrived: Account = decode(&encode(&sent).unwrap()).unwrap();
+    assert_eq!(arrived.id, 0, "it is not read");
+    assert_eq!(arrived.balance, 0);
+    assert_eq!(arrived.pin, 0, "it is not written");
 }
 
-#[test]
+#[peer_test]
 fn fields_that_another_build_has_reordered_are_not_swapped() {
     #[derive(Serialize)]
     #[serde(rename_all = "camelCase")]
@@ -267,7 +270,7 @@ fn fields_that_another_build_has_reordered_are_not_swapped() {
     assert_eq!(error.to_string(), "missing field `max_term`");
 }
 
-#[test]
+#[peer_test]
 fn unordered_collections_arrive_in_renamed_fields() {
     fn to_json<S: Serializer>(set: &HashSet<u8>, to: S) -> Result<S::Ok, S::Error> {
         to.serialize_str(&serde_json::to_string(set).unwrap())
@@ -291,7 +294,7 @@ fn unordered_collections_arrive_in_renamed_fields() {
     assert_eq!(decode::<Votes>(&encode(&sent).unwrap()).unwrap(), sent);
 }
 
-#[test]
+#[peer_test]
 fn a_number_and_its_text_stay_different_keys() {
     #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
     #[serde(untagged)]
@@ -300,13 +303,13 @@ fn a_number_and_its_text_stay_different_keys() {
         Text(String),
     }
 
-    arrives_by_name(BTreeMap::from([
+    assert_arrives_by_name(BTreeMap::from([
         (Key::Number(1), 1),
         (Key::Text("1".to_owned()), 2),
     ]));
 }
 
-#[test]
+#[peer_test]
 fn a_refused_value_does_not_become_none() {
     #[derive(Debug, Serialize, Deserialize)]
     #[serde(try_from = "Option<u8>")]
@@ -325,7 +328,7 @@ fn a_refused_value_does_not_become_none() {
     }
 }
 
-#[test]
+#[peer_test]
 fn another_build_may_use_another_type_of_the_same_shape() {
     let status = Status {
         leader: Some(2),
@@ -352,7 +355,7 @@ fn another_build_may_use_another_type_of_the_same_shape() {
     assert!(converted::<(u8,)>((1, 2)).is_err());
 }
 
-#[test]
+#[peer_test]
 fn the_bytes_never_change() {
     let status = Status {
         leader: None,
@@ -389,26 +392,23 @@ fn the_bytes_never_change() {
     );
 }
 
-#[test]
+#[peer_test]
 fn the_reader_refuses_deep_and_damaged_input() {
     let deep = [b"\x15\x01\0\0\0".repeat(100_000), vec![0]].concat();
-    assert!(
-        decode::<Value>(&deep)
-            .unwrap_err()
-            .to_string()
-            .contains("512 levels")
-    );
+    says(decode::<Value>(&deep).unwrap_err(), &["512 levels"]);
+
     assert!(decode::<Vec<u64>>(b"\x15\xff\xff\xff\xff").is_err());
     assert!(decode::<()>(&[0, 0]).is_err());
 }
 
-#[test]
+#[peer_test]
 fn a_value_is_judged_and_shown_without_its_type() {
-    let answers = [Ok(Some(true)), Ok(Some(false)), Ok(None), Err(true)];
-    assert_eq!(
-        answers.map(|answer| is_negative(&encode(&answer).unwrap())),
-        [false, true, true, true]
-    );
+    let is_negative_answer =
+        |answer: Result<Option<bool>, bool>| is_negative(&encode(&answer).unwrap());
+    assert!(!is_negative_answer(Ok(Some(true))));
+    assert!(is_negative_answer(Ok(Some(false))));
+    assert!(is_negative_answer(Ok(None)));
+    assert!(is_negative_answer(Err(true)));
 
     let error = Err::<(), _>(("no\nleader", 1..2, Some(0.5)));
     assert_eq!(

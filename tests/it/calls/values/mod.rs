@@ -38,9 +38,8 @@ fn send_back(arrived: Case, to: peer::Address<Case>) {
 
 #[remote]
 async fn forward() -> peer::Result {
-    peer::node::origin()
-        .unwrap()
-        .send("cases", mailbox::<Case>("cases").recv().await?);
+    let case = mailbox::<Case>("cases").recv().await?;
+    peer::node::origin().unwrap().send("cases", case);
     Ok(())
 }
 
@@ -135,21 +134,14 @@ fn halve(number: Even) -> Even {
 
 #[peer_test(nodes = 1)]
 async fn a_refusal_has_the_message_of_the_type(nodes: Nodes) {
-    says(
-        nodes[0].call(halve, (Even(7),)).await.unwrap_err(),
-        &["7 is odd"],
-    );
-    says(
-        nodes[0].call(halve, (Even(6),)).await.unwrap_err(),
-        &["3 is odd"],
-    );
-    says(
-        nodes[0]
-            .apply::<Even, _>(HERE, "halve", (6,))
-            .await
-            .unwrap_err(),
-        &["3 is odd"],
-    );
+    let odd_argument = nodes[0].call(halve, (Even(7),));
+    says(odd_argument.await.unwrap_err(), &["7 is odd"]);
+
+    let odd_result = nodes[0].call(halve, (Even(6),));
+    says(odd_result.await.unwrap_err(), &["3 is odd"]);
+
+    let odd_result_by_name = nodes[0].apply::<Even, _>(HERE, "halve", (6,));
+    says(odd_result_by_name.await.unwrap_err(), &["3 is odd"]);
 
     let inbox = mailbox::<Even>("even");
     inbox.address().send(Even(5));
@@ -171,5 +163,31 @@ async fn a_value_may_be_nested_up_to_the_limit(nodes: Nodes) -> peer::Result {
     let error = nodes[0].call(echo_json, (nested(512),)).await.unwrap_err();
     assert!(error.is_codec());
     says(error, &["512 levels"]);
+    Ok(())
+}
+
+type NestedOptions = Option<Option<Option<u8>>>;
+
+#[remote]
+fn echo_options(value: NestedOptions) -> NestedOptions {
+    value
+}
+
+#[remote]
+fn send_options(to: peer::Address<NestedOptions>, value: NestedOptions) {
+    to.send(value);
+}
+
+#[peer_test]
+async fn nested_options_arrive_equal() -> peer::Result {
+    let peer = ct_peer!().await?;
+    let inbox = mailbox::<NestedOptions>("inbox");
+    for value in [None, Some(None), Some(Some(None)), Some(Some(Some(1)))] {
+        assert_eq!(peer.call(echo_options, (value,)).await?, value);
+
+        peer.call(send_options, (inbox.address(), value)).await?;
+        assert_eq!(inbox.recv().await?, value);
+    }
+    peer.stop().await?;
     Ok(())
 }

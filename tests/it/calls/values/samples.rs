@@ -109,6 +109,7 @@ pub(super) fn case(seed: u64) -> Case {
     }
 }
 
+/// Draws random values from a seeded generator.
 struct Draw(StdRng);
 
 impl Draw {
@@ -116,7 +117,7 @@ impl Draw {
         choices.into_iter().nth(self.0.random_range(0..N)).unwrap()
     }
 
-    fn some<T, C: FromIterator<T>>(&mut self, mut item: impl FnMut(&mut Self) -> T) -> C {
+    fn up_to_three<T, C: FromIterator<T>>(&mut self, mut item: impl FnMut(&mut Self) -> T) -> C {
         (0..self.0.random_range(0..4)).map(|_| item(self)).collect()
     }
 
@@ -139,11 +140,11 @@ impl Draw {
     }
 
     fn text(&mut self) -> String {
-        self.some(|draw| draw.one_of(['a', '1', '\0', '"', 'é', '🦀']))
+        self.up_to_three(|draw| draw.one_of(['a', '1', '\0', '"', 'é', '🦀']))
     }
 
     fn bytes(&mut self) -> Vec<u8> {
-        self.some(|draw| draw.0.random::<u8>())
+        self.up_to_three(|draw| draw.0.random::<u8>())
     }
 
     fn status(&mut self) -> Status {
@@ -186,12 +187,12 @@ impl Draw {
 
         let inner = |draw: &mut Self| draw.sample(levels - 1);
         match self.0.random_range(0..20) {
-            0 | 1 => Sample::List(self.some(inner)),
+            0 | 1 => Sample::List(self.up_to_three(inner)),
             2 => Sample::Maybe(Some(inner(self).into())),
             3 => Sample::Outcome(Ok(inner(self).into())),
             4 => Sample::Outcome(Err(Id(self.0.random()))),
-            5 => Sample::ByNumber(self.some(|draw| (draw.number() as i32, inner(draw)))),
-            6 => Sample::ByStruct(self.some(|draw| (draw.status(), inner(draw)))),
+            5 => Sample::ByNumber(self.up_to_three(|draw| (draw.number() as i32, inner(draw)))),
+            6 => Sample::ByStruct(self.up_to_three(|draw| (draw.status(), inner(draw)))),
             7 => self.one_of([
                 Sample::Internal(Internal::Empty.into()),
                 Sample::Adjacent(Adjacent::Empty.into()),
@@ -204,7 +205,7 @@ impl Draw {
             13 => Sample::Untagged(Untagged::Text(self.text()).into()),
             14 => Sample::Untagged(Untagged::Fields { inner: inner(self) }.into()),
             15 | 16 => {
-                let rest = self.some(|draw| (draw.text(), inner(draw)));
+                let rest = self.up_to_three(|draw| (draw.text(), inner(draw)));
                 Sample::Flattened(
                     Flattened {
                         status: self.status(),
