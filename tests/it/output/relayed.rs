@@ -1,34 +1,30 @@
-//! What a node prints, and what it reads.
+//! The output of a node and its children reaches the right test, completely and in order.
 
-use std::io::{BufRead, Read, Write};
+use std::process::Command;
 
 use peer::prelude::*;
-use support::*;
-
-use crate::scope::crash::{say_in_peer, start_one};
+use support::{
+    CONNECTIONS, Harness, command, for_each_connection, last_words, printed, run, under_libtest,
+};
 
 for_each_connection! {
     everything_printed_is_relayed
-    any_bytes_may_be_printed
-    half_a_character_may_be_read
-    two_readers_share_the_input
-    input_is_empty_unless_fed
 }
 
 #[remote]
-fn say_everywhere() {
+fn print_in_every_way() {
     println!("from a called function");
     eprintln!("on standard error");
-    std::thread::spawn(|| println!("from a thread of its own"))
-        .join()
-        .unwrap();
+    let thread = std::thread::spawn(|| println!("from a thread of its own"));
+    thread.join().unwrap();
     print!("no end of line");
 }
 
 async fn everything_printed_is_relayed(connection: Connection) -> peer::Result {
     let peer = ct_peer!({ connection: connection }).await?;
-    peer.call(say_everywhere, ()).await?;
+    peer.call(print_in_every_way, ()).await?;
     peer.stop().await?;
+
     let expected =
         "from a called function\non standard error\nfrom a thread of its own\nno end of line";
     assert_eq!(last_words(&peer).await, expected);
@@ -36,158 +32,104 @@ async fn everything_printed_is_relayed(connection: Connection) -> peer::Result {
 }
 
 #[remote]
-fn write_bytes(bytes: Vec<u8>) {
-    let mut out = std::io::stdout().lock();
-    out.write_all(&bytes).unwrap();
-    out.flush().unwrap();
-}
-
-async fn any_bytes_may_be_printed(connection: Connection) -> peer::Result {
-    let peer = ct_peer!({ connection: connection }).await?;
-    for bytes in [
-        &b"\xC3"[..],
-        b"\xC3\xA9",
-        b"\xFE",
-        b"\xFF\x00",
-        b"\xD7\xC3\xC3\xFF",
-    ] {
-        peer.call(write_bytes, ([b"<", bytes, b">\n"].concat(),))
-            .await?;
-        // The output does not disturb the frames on the same connection.
-        assert_eq!(peer.call(sum, (vec![20, 22],)).await?, 42);
-    }
-    peer.call(
-        write_bytes,
-        ((0..=255)
-            .filter(|byte| *byte != b'\n' && *byte != b'\r')
-            .collect(),),
-    )
-    .await?;
-    assert_eq!(peer.call(sum, (vec![20, 22],)).await?, 42);
-    peer.stop().await?;
-    let words = last_words(&peer).await;
-    let all: Vec<u8> = (0..=255)
-        .filter(|byte| *byte != b'\n' && *byte != b'\r')
-        .collect();
-    let expected = [
-        "<\u{FFFD}>",
-        "<\u{E9}>",
-        "<\u{FFFD}>",
-        "<\u{FFFD}\\0>",
-        "<\u{FFFD}\u{FFFD}\u{FFFD}\u{FFFD}>",
-    ];
-    // Errors escape control characters, so that they are safe on a terminal.
-    let shown = |c: char| {
-        if c.is_control() && c != '\t' {
-            c.escape_debug().to_string()
-        } else {
-            c.to_string()
-        }
+fn print_between_children() {
+    let run_child = |script: &str| {
+        let status = Command::new("sh").args(["-c", script]).status().unwrap();
+        assert!(status.success());
     };
-    let all: String = String::from_utf8_lossy(&all).chars().map(shown).collect();
-    assert_eq!(words, format!("{}\n{all}", expected.join("\n")));
-    Ok(())
-}
 
-async fn half_a_character_may_be_read(connection: Connection) -> peer::Result {
-    let peer = ct_peer!({ connection: connection }).await?;
-    peer.call(write_bytes, (b"caf\xC3".to_vec(),)).await?;
-    printed(&peer, "caf\u{FFFD}").await;
-    peer.call(write_bytes, (b"\xA9 au lait\n".to_vec(),))
-        .await?;
-    printed(&peer, "caf\u{E9} au lait").await;
-    peer.stop().await?;
-    assert_eq!(last_words(&peer).await, "caf\u{E9} au lait");
-    Ok(())
-}
-
-#[remote]
-fn read_line(arrived: peer::Address<u32>) -> Option<String> {
-    arrived.send(1);
-    std::io::stdin().lock().lines().next().map(Result::unwrap)
-}
-
-async fn two_readers_share_the_input(connection: Connection) -> peer::Result {
-    let peer = ct_peer!({ connection: connection, input: Input::Fed }).await?;
-    let arrived = mailbox::<u32>("arrived");
-    let read = || tokio::spawn(peer.call(read_line, (arrived.address(),)));
-    let readers = [read(), read()];
-    for _ in 0..2 {
-        arrived.recv().await?;
-    }
-    // The node answers other calls while both readers wait.
-    assert_eq!(peer.call(sum, (vec![20, 22],)).await?, 42);
-    peer.input("one\ntw")?;
-    peer.input(b"o\n")?;
-    let mut lines = Vec::new();
-    for reader in readers {
-        lines.push(reader.await??.unwrap());
-    }
-    lines.sort();
-    assert_eq!(lines, ["one", "two"]);
-    peer.end_input()?;
-    assert_eq!(peer.call(read_line, (arrived.address(),)).await?, None);
-    peer.stop().await?;
-    Ok(())
-}
-
-#[remote]
-fn read_to_end() -> Vec<u8> {
-    let mut all = Vec::new();
-    std::io::stdin().lock().read_to_end(&mut all).unwrap();
-    all
-}
-
-async fn input_is_empty_unless_fed(connection: Connection) -> peer::Result {
-    let peer = ct_peer!({ connection: connection }).await?;
-    assert_eq!(peer.call(read_to_end, ()).await?, b"");
-    let error = peer.input("x").unwrap_err();
-    assert!(
-        error.is_bad_option() && error.to_string().contains("Input::Fed"),
-        "{error}"
-    );
-    assert!(peer.end_input().unwrap_err().is_bad_option());
-    peer.stop().await?;
-
-    let fed = ct_peer!({ connection: connection, input: Input::Fed }).await?;
-    let bytes: Vec<u8> = (0..200_000_u32)
-        .map(|number| number.to_le_bytes()[0])
-        .collect();
-    // More than a pipe holds, before the node reads any of it: `input` does not wait for a reader.
-    fed.input(&bytes)?;
-    fed.end_input()?;
-    assert_eq!(fed.call(read_to_end, ()).await?, bytes);
-    fed.stop().await?;
-    assert!(fed.input("x").unwrap_err().is_noconnection());
-    Ok(())
+    println!("1 node, standard output");
+    run_child("echo 2 child, standard output; echo 3 child, standard error >&2");
+    eprintln!("4 node, standard error");
+    run_child("(echo 5 grandchild); sh -c 'echo 6 grandchild, standard error >&2'");
+    println!("7 node again");
 }
 
 #[peer_test]
-async fn a_node_that_is_not_detached_keeps_the_terminal() -> peer::Result {
-    let error = ct_peer!({ connection: Connection::StandardIo, detached: false })
-        .await
-        .unwrap_err();
-    assert!(
-        error.is_bad_option() && error.to_string().contains("option `detached: false`"),
-        "{error}"
-    );
-    // This node is an origin, so the test can read what an origin prints.
-    let origin = ct_peer!().await?;
-    let (_, name) = origin.call(start_one, (true, false)).await?;
-    origin.call(say_in_peer, ("relayed".to_owned(),)).await?;
-    printed(&origin, &format!("{name} | relayed")).await;
-    let (_, _) = origin.call(start_one, (true, true)).await?;
-    origin
-        .call(say_in_peer, ("on the terminal".to_owned(),))
-        .await?;
-    printed(&origin, "on the terminal").await;
-    let words = last_words(&origin).await;
-    assert!(
-        words.lines().any(|line| line == "on the terminal"),
-        "{words}"
-    );
-    origin.cast(say, ("the end".to_owned(),));
-    origin.stop().await?;
-    assert_eq!(gone(&origin).await, Reason::Stopped);
+async fn children_print_in_order() -> peer::Result {
+    for connection in CONNECTIONS {
+        let peer = ct_peer!({ connection: connection }).await?;
+        peer.call(print_between_children, ()).await?;
+        peer.stop().await?;
+
+        let output = last_words(&peer).await;
+        let numbers: Vec<_> = output
+            .lines()
+            .filter_map(|line| line.split(' ').next())
+            .collect();
+        assert_eq!(numbers, ["1", "2", "3", "4", "5", "6", "7"], "{output}");
+    }
     Ok(())
+}
+
+/// The lines of the nodes whose names begin with `name`, without those names.
+fn lines_of<'a>(console: &'a str, name: &str) -> Vec<&'a str> {
+    let lines = console.lines().filter(|line| line.starts_with(name));
+    lines
+        .map(|line| line.split_once(" | ").unwrap().1)
+        .collect()
+}
+
+#[peer_test]
+fn the_whole_console_arrives_in_order() {
+    // The subject prints everything twice, once for each connection.
+    let ran = run(&mut under_libtest!("prints_many_lines_and_a_long_one")).passed();
+
+    let alternating = lines_of(&ran.stderr, "turns");
+    assert_eq!(alternating.len(), 2 * 10_000);
+    for (index, line) in alternating.into_iter().enumerate() {
+        let number = index % 10_000;
+        let stream = if number % 2 == 0 { "out" } else { "err" };
+        assert_eq!(line, format!("{stream} {number}"));
+    }
+
+    let long_lines = lines_of(&ran.stderr, "long").concat();
+    assert_eq!(long_lines.len(), 2 * ((1 << 20) + 1));
+    assert_eq!(long_lines.matches('!').count(), 2);
+    assert!(long_lines.ends_with('!'));
+}
+
+/// The origin adds the name to each line, once.
+#[peer_test]
+async fn notes_of_a_node_about_itself_omit_its_name() -> peer::Result {
+    let peer = ct_peer!().await?;
+    peer.send("letters", "early".to_owned());
+
+    let note = "[peer] a message waits in mailbox `letters`, which is not open yet";
+    printed(&peer, note).await;
+    assert_eq!(last_words(&peer).await, note);
+    peer.stop().await?;
+    Ok(())
+}
+
+/// The output that libtest has captured for a failed test.
+fn captured_output<'a>(stdout: &'a str, test: &str) -> &'a str {
+    let heading = format!("---- {test} stdout ----");
+    let (_, mut section) = stdout.split_once(&heading).expect(stdout);
+    for next_heading in ["\n---- ", "\nfailures:"] {
+        if let Some((before, _)) = section.split_once(next_heading) {
+            section = before;
+        }
+    }
+    section
+}
+
+#[peer_test]
+fn output_reaches_its_own_test() {
+    const SUBJECTS: &str = "output::relayed::fails_after_printing_";
+
+    let mut both_at_once = command(Harness::Libtest.executable());
+    let ran = run(both_at_once.args([SUBJECTS, "--test-threads=2"])).failed();
+
+    for (own, other) in [("one", "two"), ("two", "one")] {
+        let output = captured_output(&ran.stdout, &format!("{SUBJECTS}{own}"));
+        let own_lines = output.matches(&format!("| this is {own}")).count();
+        assert_eq!(own_lines, 50, "50 lines, each of them once: {output}");
+        assert!(!output.contains(&format!("this is {other}")), "{output}");
+    }
+    assert!(
+        !ran.stderr.contains("this is"),
+        "not captured: {}",
+        ran.stderr
+    );
 }
