@@ -5,51 +5,56 @@ use std::hint::black_box;
 use std::path::{Path, PathBuf};
 
 use peer::prelude::*;
+use support::installed::skip_unavailable;
 use support::says;
 
-/// The limit of the group, in bytes, and what the node wants.
-const LIMIT: usize = 64 << 20;
-const WANTED: usize = 1 << 30;
+const MEMORY_LIMIT: usize = 64 << 20;
+const ALLOCATED_BYTES: usize = 1 << 30;
 
-/// A control group with little memory.
-struct Group(PathBuf);
+/// A control group with little memory, removed when this is dropped.
+struct MemoryCgroup(PathBuf);
 
-impl Group {
-    /// Makes one. Fails where only the administrator may do that.
-    fn new() -> std::io::Result<Self> {
-        let all = Path::new("/sys/fs/cgroup");
-        let (parent, limit) = match all.join("memory") {
-            old if old.is_dir() => (old, "memory.limit_in_bytes"),
-            _ => (all.to_owned(), "memory.max"),
+impl MemoryCgroup {
+    /// Fails where only the administrator may create control groups.
+    fn create() -> std::io::Result<Self> {
+        let root = Path::new("/sys/fs/cgroup");
+        let version_1_root = root.join("memory");
+        let (parent, limit_file) = if version_1_root.is_dir() {
+            (version_1_root.as_path(), "memory.limit_in_bytes")
+        } else {
+            (root, "memory.max")
         };
+
         let group = Self(parent.join(format!("peer-{}", std::process::id())));
         fs::create_dir(&group.0)?;
-        fs::write(group.0.join(limit), LIMIT.to_string())?;
+        fs::write(group.0.join(limit_file), MEMORY_LIMIT.to_string())?;
         Ok(group)
     }
 }
 
-impl Drop for Group {
+impl Drop for MemoryCgroup {
     fn drop(&mut self) {
         let _ = fs::remove_dir(&self.0);
     }
 }
 
 #[remote]
-fn load(group: PathBuf) -> usize {
+fn join_and_allocate(group: PathBuf) -> usize {
     fs::write(group.join("cgroup.procs"), std::process::id().to_string()).unwrap();
-    black_box(vec![1_u8; WANTED]).len()
+    black_box(vec![1_u8; ALLOCATED_BYTES]).len()
 }
 
 #[peer_test(crashes = "ignore")]
 async fn the_kernel_is_named_when_memory_runs_out() -> peer::Result {
-    let group = match Group::new() {
+    let group = match MemoryCgroup::create() {
         Ok(group) => group,
-        Err(error) => peer::skip(format!("needs a control group for memory: {error}")),
+        Err(error) => skip_unavailable(format!("needs a control group for memory: {error}")),
     };
     let node = ct_peer!({ peer_down: PeerDown::Continue }).await?;
-    let killed = node.call(load, (group.0.clone(),)).await.unwrap_err();
-    says(killed, &[&format!("{}: memory ran out", Reason::Killed(9))]);
+
+    let call = node.call(join_and_allocate, (group.0.clone(),));
+    let error = call.await.unwrap_err();
+    says(error, &[&format!("{}: memory ran out", Reason::Killed(9))]);
     node.gone().await;
     Ok(())
 }

@@ -1,1 +1,5 @@
 //! The cause in a report, its evidence, and bundles.
+
+mod facts;
+mod logged;
+mod memory;
