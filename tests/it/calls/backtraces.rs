@@ -1,5 +1,5 @@
-//! Panics in a node: the message and the location arrive at once, and the backtrace when the test asks
-//! for it.
+//! Panics in a node: the message and the location arrive at once, and the backtrace when the test
+//! asks for it.
 
 use std::fs;
 use std::panic::{set_hook, take_hook};
