@@ -1,55 +1,33 @@
-//! `peer::servers`, with the real programs.
+//! `peer::servers`: PostgreSQL, Redis and migrations, with the real programs.
 
-mod cache;
 mod containers;
-mod data_migrations;
-mod databases;
-mod dumps;
-mod existing;
 mod faults;
-mod machines;
-mod owners;
-mod plain;
-mod reclaim;
+mod kills;
+mod postgres;
 mod redis;
-mod redis_driver;
-mod redis_leases;
-mod redis_storm;
-mod reports;
 mod shims;
-mod storms;
-mod tool_results;
-mod tools;
 
 use std::path::PathBuf;
 use std::process::Command;
 
-use support::installed::installed;
+use support::databases::directory;
+use support::installed::skip_unavailable;
 use support::runs::wait_until_nothing_is_left;
-use support::{Ran, within};
+use support::{Ran, run, within, without_harness};
 
-/// Like `peer::servers::postgres`, but ignores the test if PostgreSQL is missing.
-fn postgres() -> peer::servers::Postgres {
-    installed("initdb", "postgresql");
-    peer::servers::postgres()
+/// Like `support::under_main!`, for a subject that may take minutes on a busy machine, or that must
+/// be the child process itself.
+macro_rules! subject_without_limit {
+    ($subject:expr) => {
+        support::Harness::Main.subject_without_limit(&support::test_name(module_path!(), $subject))
+    };
 }
-
-/// Writes files into a new directory.
-fn directory(files: &[(&str, &str)]) -> PathBuf {
-    let directory = peer::priv_dir().unwrap().join(peer::random_name("files"));
-    std::fs::create_dir(&directory).unwrap();
-    for (name, text) in files {
-        let path = directory.join(name);
-        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-        std::fs::write(path, text).unwrap();
-    }
-    directory
-}
+pub(crate) use subject_without_limit;
 
 /// Runs tests, and waits until the hosts of their shared functions have ended, too.
-fn whole_run(command: &mut Command) -> Ran {
+fn run_to_the_end(command: &mut Command) -> Ran {
     let mark = peer::random_name("servers");
-    let ran = support::run(command.env("MARK", &mark));
+    let ran = run(command.env("MARK", &mark));
     within("the end of the run", move || {
         wait_until_nothing_is_left(&mark)
     });
@@ -58,9 +36,9 @@ fn whole_run(command: &mut Command) -> Ran {
 
 /// Returns a shell that runs `script` with `test` as its arguments. It counts as nextest, because
 /// that is its first argument.
-fn under_runner(test: &Command, script: &str) -> Command {
+fn under_fake_nextest(test: &Command, script: &str) -> Command {
     let mut runner = Command::new("sh");
-    support::without_harness(&mut runner)
+    without_harness(&mut runner)
         .arg("nextest")
         .arg(test.get_program())
         .args(test.get_args())
@@ -69,7 +47,16 @@ fn under_runner(test: &Command, script: &str) -> Command {
     runner
 }
 
-fn kill_self() {
-    rustix::process::kill_process(rustix::process::getpid(), rustix::process::Signal::KILL)
-        .unwrap();
+/// Returns the folder with the programs of a release that `.ci/install.sh` installs. If it is
+/// missing, the test is ignored.
+fn installed_by_ci(release: &str) -> PathBuf {
+    let caches = match std::env::var_os("XDG_CACHE_HOME") {
+        Some(caches) => PathBuf::from(caches),
+        None => std::env::home_dir().unwrap().join(".cache"),
+    };
+    let bin = caches.join(release).join("bin");
+    if !bin.exists() {
+        skip_unavailable(format!("{} is missing; see .ci/install.sh", bin.display()));
+    }
+    bin
 }

@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use peer::prelude::*;
-use peer::servers::{postgres, redis};
+use support::databases::{directory, postgres};
 use support::installed::installed;
-use support::*;
+use support::{Ran, under_main, write_program};
 
-use super::{directory, whole_run};
+use crate::databases::run_to_the_end;
 
 /// Writes a shim for each program in `real`, and runs a test that finds only those.
 fn run_with_shims(mut test: Command, real: &Path, programs: &[&str]) -> Ran {
@@ -18,10 +18,11 @@ fn run_with_shims(mut test: Command, real: &Path, programs: &[&str]) -> Ran {
             format!("#!/bin/sh\nread bin < .tool-version && exec \"$bin/{program}\" \"$@\"\n");
         write_program(&shims.join(program), &script);
     }
+
     let package = directory(&[(".tool-version", &format!("{}\n", real.display()))]);
     test.env("CARGO_MANIFEST_DIR", package);
     test.envs([("PEER_POSTGRES_BIN", &shims), ("PEER_REDIS_BIN", &shims)]);
-    whole_run(&mut test)
+    run_to_the_end(&mut test)
 }
 
 fn real_postgres() -> PathBuf {
@@ -29,41 +30,20 @@ fn real_postgres() -> PathBuf {
     initdb.canonicalize().unwrap().with_file_name("")
 }
 
-#[peer_test]
-#[ignore = "run by another test"]
-async fn driven_postgres() -> peer::Result {
-    let migrations = directory(&[("1_a.sql", "CREATE TABLE t AS SELECT 7")]);
-    let db = postgres().migrations(migrations).database().await?;
-    assert_eq!(db.sql("TABLE t").await?, "7");
-    Ok(())
-}
-
-#[peer_test]
-#[ignore = "run by another test"]
-async fn driven_redis() -> peer::Result {
-    let server = redis().start().await?;
-    server.command(["SET", "a", "1"]).await?;
-    server.kill().await?;
-    server.restart().await?;
-    assert_eq!(server.command(["GET", "a"]).await?, "1");
-    let own = format!("dir\n{}", server.priv_dir()?.canonicalize()?.display());
-    assert_eq!(server.command(["CONFIG", "GET", "dir"]).await?, own);
-    Ok(())
-}
-
 #[peer_test(timetrap = "off")]
 async fn postgres_is_that_of_the_package() {
-    let programs = ["postgres", "initdb", "psql", "pg_config"];
-    run_with_shims(driven!("driven_postgres"), &real_postgres(), &programs).passed();
-    run_with_shims(driven!("driven_postgres"), &real_postgres(), &programs[..3])
-        .failed()
-        .says(&["is a shim"]);
+    let test = || under_main!("migrates_a_database");
+    let real = real_postgres();
+    run_with_shims(test(), &real, &["postgres", "initdb", "psql", "pg_config"]).passed();
+
+    let without_pg_config = run_with_shims(test(), &real, &["postgres", "initdb", "psql"]);
+    without_pg_config.failed().says(&["is a shim"]);
 }
 
 #[peer_test(timetrap = "off")]
 async fn psql_for_an_existing_server_is_that_of_the_package() -> peer::Result {
-    let server = super::postgres().start().await?;
-    let mut test = driven!("driven_postgres");
+    let server = postgres().start().await?;
+    let mut test = under_main!("migrates_a_database");
     test.env("PEER_POSTGRES_URL", server.url());
     run_with_shims(test, &real_postgres(), &["psql", "pg_config"]).passed();
     Ok(())
@@ -72,5 +52,6 @@ async fn psql_for_an_existing_server_is_that_of_the_package() -> peer::Result {
 #[peer_test(timetrap = "off")]
 async fn redis_is_that_of_the_package() {
     let real = installed("redis-server", "redis-server").with_file_name("");
-    run_with_shims(driven!("driven_redis"), &real, &["redis-server"]).passed();
+    let test = under_main!("restarts_a_redis_server");
+    run_with_shims(test, &real, &["redis-server"]).passed();
 }

@@ -3,3 +3,4 @@
 mod facts;
 mod logged;
 mod memory;
+mod tutorial;

@@ -1,7 +1,7 @@
 //! Runs the tutorial's failing test, and compares its report with the one that the book prints.
 
 use peer::prelude::*;
-use support::suite::cargo;
+use support::fixtures::cargo;
 use support::{Folder, run};
 
 /// Removes the numbers that differ between runs: times, and the count of attempts.
@@ -22,13 +22,14 @@ async fn the_failing_test_prints_the_report_of_the_book() {
         .env("PEER_DUMP_DIR", bundles.path(""))
         .env("RUST_BACKTRACE", "0")
         .env("NO_COLOR", "1");
+
     let report = run(&mut cargo)
         .failed()
         .text()
         .replace("examples/shop/", "");
     let printed: Vec<_> = report.lines().map(without_timing).collect();
 
-    let page = include_str!("../../docs/src/failure.md");
+    let page = include_str!("../../../docs/src/failure.md");
     let (_, shown) = page.split_once("```text\n").unwrap();
     // The remaining lines name the reader's own folder and package.
     let (shown, _) = shown.split_once("its bundle: ").unwrap();

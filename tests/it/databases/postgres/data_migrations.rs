@@ -1,23 +1,24 @@
 //! Rows between two migration steps.
 
 use peer::prelude::*;
-use support::installed::installed;
-use support::*;
+use support::databases::{
+    CAPITALIZE_USERS, CREATE_USERS, INSERT_USERS, directory, needs_postgres, postgres, psql,
+};
+use support::runs::assert_has_line;
 
-use super::tools::psql;
-use super::{directory, postgres, whole_run};
-
-const CREATE: &str = "CREATE TABLE users (name text)";
-const ROWS: &str = "INSERT INTO users VALUES ('ada'), ('bob')";
-const BACKFILL: &str = "UPDATE users SET name = upper(name)";
+use crate::databases::{run_to_the_end, subject_without_limit};
 
 #[peer_test(strict)]
 async fn a_later_step_sees_the_rows_of_an_earlier_one() -> peer::Result {
-    let files = directory(&[("1.sql", CREATE), ("rows.sql", ROWS), ("2.sql", BACKFILL)]);
+    let files = directory(&[
+        ("1.sql", CREATE_USERS),
+        ("rows.sql", INSERT_USERS),
+        ("2.sql", CAPITALIZE_USERS),
+    ]);
     let with_tools = postgres()
-        .migrate_with(psql(CREATE))
+        .migrate_with(psql(CREATE_USERS))
         .migrations(files.join("rows.sql"))
-        .migrate_with(psql(BACKFILL));
+        .migrate_with(psql(CAPITALIZE_USERS));
     let with_files = postgres()
         .migrations(files.join("1.sql"))
         .migrations(files.join("rows.sql"))
@@ -30,27 +31,13 @@ async fn a_later_step_sees_the_rows_of_an_earlier_one() -> peer::Result {
     Ok(())
 }
 
-#[peer_test]
-#[ignore = "run by another test"]
-async fn driven() -> peer::Result {
-    let rows = directory(&[("rows.sql", ROWS)]).join("rows.sql");
-    let db = postgres()
-        .migrate_with(psql(CREATE))
-        .fixtures([rows])
-        .migrate_with(psql(BACKFILL))
-        .database()
-        .await?;
-    assert_eq!(db.sql("TABLE users").await?, "ada\nbob");
-    Ok(())
-}
-
 #[peer_test(timetrap = "off")]
 async fn fixtures_between_two_steps_run_last_and_warn() {
-    installed("initdb", "postgresql");
-    let mut test = driven!("driven", unhurried);
-    let text = whole_run(&mut test).passed().text();
-    runs::assert_has_line(&text, &["warning (setup)", ".migrations(\"", "rows.sql"]);
+    needs_postgres();
+    let mut test = subject_without_limit!("has_fixtures_between_two_steps");
+    let text = run_to_the_end(&mut test).passed().text();
+    assert_has_line(&text, &["warning (setup)", ".migrations(\"", "rows.sql"]);
 
-    let strict = whole_run(test.env("PEER_STRICT", "1")).failed();
+    let strict = run_to_the_end(test.env("PEER_STRICT", "1")).failed();
     strict.says(&["between two migration steps"]);
 }

@@ -4,33 +4,26 @@ use std::ffi::OsStr;
 use std::process::Command;
 
 use peer::prelude::*;
+use support::databases::{directory, needs_postgres};
 use support::dumps::{bundles, dumping};
 use support::installed::installed;
-use support::*;
+use support::{Folder, command, run, says};
 
-use super::{directory, postgres, whole_run};
-
-#[peer_test]
-#[ignore = "run by another test"]
-async fn driven() -> peer::Result {
-    let sql = format!("CREATE TABLE orders AS SELECT {}", variable("ROWS"));
-    postgres().database().await?.sql(&sql).await?;
-    postgres().start().await?.sql(&sql).await?;
-    Err("a wrong order".into())
-}
+use crate::databases::postgres::start_existing_server;
+use crate::databases::{run_to_the_end, subject_without_limit};
 
 fn failing_test(rows: &str, folder: &Folder) -> Command {
-    installed("initdb", "postgresql");
-    let mut test = dumping(driven!("driven", unhurried), folder);
+    needs_postgres();
+    let mut test = dumping(subject_without_limit!("stores_rows_and_fails"), folder);
     test.env("ROWS", rows);
     test
 }
 
-/// Fails a test, and runs the commands of its report. Both have this `PATH`.
+/// Fails a test, and runs the commands of its report. Both have this `PATH`. Returns the commands.
 async fn load_dumps(path: &OsStr) -> peer::Result<Vec<String>> {
     let folder = Folder::new();
     let mut test = failing_test("'größe'", &folder);
-    let report = whole_run(test.env("PATH", path)).failed().text();
+    let report = run_to_the_end(test.env("PATH", path)).failed().text();
     let commands: Vec<String> = report
         .lines()
         .filter_map(|line| line.trim().strip_prefix("load the dump: "))
@@ -39,7 +32,7 @@ async fn load_dumps(path: &OsStr) -> peer::Result<Vec<String>> {
     assert_eq!(commands.len(), 2, "{report}");
     assert!(!report.contains("postgres://"), "{report}");
 
-    let server = postgres().setting("fsync", "off").start().await?;
+    let server = start_existing_server().await?;
     for load in &commands {
         let mut shell = command("/bin/sh");
         shell
@@ -77,7 +70,9 @@ async fn that_command_works_if_postgresql_is_not_in_path() -> peer::Result {
 async fn a_large_dump_is_left_out() {
     let folder = Folder::new();
     let rows = "repeat('a', 1 << 20) FROM generate_series(1, 17)";
-    let report = whole_run(&mut failing_test(rows, &folder)).failed().text();
+    let report = run_to_the_end(&mut failing_test(rows, &folder))
+        .failed()
+        .text();
     says(
         report,
         &[
@@ -86,6 +81,7 @@ async fn a_large_dump_is_left_out() {
             "larger than 16 MiB",
         ],
     );
+
     let [(_, summary)] = bundles(&folder);
     assert_eq!(summary["attachments"], serde_json::json!([]));
 }

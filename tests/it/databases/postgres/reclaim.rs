@@ -4,26 +4,9 @@ use std::process::Command;
 
 use peer::prelude::*;
 use peer::servers::Server;
-use support::*;
 
-use super::{kill_self, postgres, whole_run};
-
-#[peer_test(timetrap = "5m")]
-#[ignore = "run by another test"]
-async fn driven_postgres() -> peer::Result {
-    let db = postgres().database().await?;
-    match &*variable("END") {
-        "fails" => return Err("on purpose".into()),
-        "killed" => kill_self(),
-        "waits" => {
-            println!("waiting");
-            std::io::stdin().read_line(&mut String::new())?;
-        }
-        _ => {}
-    }
-    db.sql("SELECT 1").await?;
-    Ok(())
-}
+use crate::databases::postgres::start_existing_server;
+use crate::databases::{run_to_the_end, subject_without_limit};
 
 async fn databases(server: &Server) -> Vec<String> {
     let query = "SELECT datname FROM pg_database WHERE datname ~ '^peer_' ORDER BY 1";
@@ -34,14 +17,15 @@ async fn databases(server: &Server) -> Vec<String> {
 // The shared functions of the live run end after its test process.
 #[peer_test(timetrap = "off", allow = "leak")]
 async fn only_the_databases_of_ended_runs_are_dropped() -> peer::Result {
-    let server = postgres().setting("fsync", "off").start().await?;
+    let server = start_existing_server().await?;
     let test = |end: &str| -> Command {
-        let mut test = driven!("driven_postgres", unhurried);
+        let mut test = subject_without_limit!("creates_a_database_and_ends");
         test.env("PEER_POSTGRES_URL", server.url()).env("END", end);
         test
     };
 
-    whole_run(&mut test("fails")).failed();
+    run_to_the_end(&mut test("fails")).failed();
+    // A user keeps a database by renaming it. One that only has its old name must stay, too.
     let failed = databases(&server).await.concat();
     server
         .sql(format!("ALTER DATABASE {failed} RENAME TO peer_kept"))
@@ -53,15 +37,18 @@ async fn only_the_databases_of_ended_runs_are_dropped() -> peer::Result {
     live.wait_for_line("waiting").await?;
     let expected = databases(&server).await;
     assert_eq!(expected.len(), 4, "{expected:?}");
+
+    // The live run keeps its database even without the session that holds its lock.
     server
         .sql("SELECT pg_terminate_backend(pid) FROM pg_locks WHERE locktype = 'advisory'")
         .await?;
 
+    // Each run drops the database of the one before it.
     for end in ["fails", "fails", "killed"] {
-        whole_run(&mut test(end));
+        run_to_the_end(&mut test(end));
         assert_eq!(databases(&server).await.len(), 5, "{end}");
     }
-    whole_run(&mut test("passes")).passed();
+    run_to_the_end(&mut test("passes")).passed();
     assert_eq!(databases(&server).await, expected);
 
     live.input("\n")?;

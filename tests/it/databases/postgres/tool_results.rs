@@ -6,11 +6,11 @@ use std::process::{ExitStatus, Output};
 
 use peer::prelude::*;
 use peer::servers::{ErrorKind, Postgres};
-use support::installed::installed;
-use support::*;
+use support::databases::{needs_postgres, postgres, psql};
+use support::runs::assert_has_line;
+use support::{DEADLINE, says};
 
-use super::tools::psql;
-use super::{postgres, whole_run};
+use crate::databases::{run_to_the_end, subject_without_limit};
 
 /// The error type of a library.
 #[derive(Debug)]
@@ -37,6 +37,7 @@ async fn a_failure_inside_ok_fails_the_database() {
     let with_limit = async |url: String| {
         tokio::time::timeout(DEADLINE, async move { status("typo", &url) }).await
     };
+
     for (builder, expected) in [
         (with_any_value(|url| status("typo", url)), "exit status: 1"),
         (with_any_value(|url| output("typo", url)), "syntax error"),
@@ -52,9 +53,10 @@ async fn a_failure_inside_ok_fails_the_database() {
 #[peer_test(strict)]
 async fn a_success_inside_ok_is_silent() -> peer::Result {
     let in_task = async |url: String| {
-        let create = move || status("CREATE TABLE t ()", &url).map(|it| it.success());
+        let create = move || status("CREATE TABLE t ()", &url).map(|status| status.success());
         tokio::task::spawn_blocking(create).await
     };
+
     for builder in [
         with_any_value(|url| status("CREATE TABLE t ()", url)),
         postgres().migrate_with(in_task),
@@ -64,17 +66,10 @@ async fn a_success_inside_ok_is_silent() -> peer::Result {
     Ok(())
 }
 
-#[peer_test]
-#[ignore = "run by another test"]
-async fn driven() -> peer::Result {
-    let in_list = |url: &str| status("typo", url).map(|status| vec![status]);
-    postgres().migrate_with(in_list).database().await?;
-    Ok(())
-}
-
 #[peer_test(timetrap = "off")]
 async fn a_value_that_cannot_be_examined_warns() {
-    installed("initdb", "postgresql");
-    let text = whole_run(&mut driven!("driven", unhurried)).passed().text();
-    runs::assert_has_line(&text, &["warning (setup)", "ExitStatus"]);
+    needs_postgres();
+    let mut test = subject_without_limit!("returns_a_list_of_statuses");
+    let text = run_to_the_end(&mut test).passed().text();
+    assert_has_line(&text, &["warning (setup)", "ExitStatus"]);
 }

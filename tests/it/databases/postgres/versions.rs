@@ -1,19 +1,16 @@
 //! Each version of PostgreSQL, as root and as an ordinary user, in an environment that would
 //! mislead its programs.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
-use std::sync::OnceLock;
 
 use peer::prelude::*;
-use peer::servers::{Database, postgres};
-use support::installed::installed;
-use support::*;
+use support::databases::{directory, needs_postgres};
+use support::{Folder, Harness, Ran, test_name, without_harness};
 
-use super::databases::{connect, schema};
-use super::{directory, whole_run};
+use crate::databases::{installed_by_ci, run_to_the_end};
 
-const MISLEADING: [&str; 9] = [
+const MISLEADING_VARIABLES: [&str; 9] = [
     "LANG=xx_XX.KOI8-R",
     "LC_ALL=xx_XX",
     "PGSSLMODE=require",
@@ -25,102 +22,72 @@ const MISLEADING: [&str; 9] = [
     "PEER_POSTGRES_URL=",
 ];
 
-static KEPT: OnceLock<Database> = OnceLock::new();
+/// The id of the user and of the group `nobody`.
+const NOBODY: u32 = 65534;
 
-#[peer_test(strict)]
-#[ignore = "run by another test"]
-async fn driven_1_größe() -> peer::Result {
-    let migrations = directory(&[
-        (
-            "2_a.sql",
-            "\u{feff}CREATE TABLE t (a text);\r\nLOCK t;\r\n-- migrate:down\r\nDROP TABLE t;",
-        ),
-        (
-            "10_b.up.sql",
-            "CREATE INDEX CONCURRENTLY ON t (a); INSERT INTO t VALUES ('É')",
-        ),
-        ("10_b.down.sql", "DROP TABLE t"),
-    ]);
-    let db = postgres().migrations(migrations).database().await?;
-    assert_eq!(db.sql("SELECT lower(a), length(a) FROM t").await?, "é|1");
-    says(
-        db.sql("SELECT 1;\nTABLE typo").await.unwrap_err(),
-        &["line 2", "typo"],
-    );
-    println!("{}", db.sql("SELECT version()").await?);
-    KEPT.set(schema().await?.database().await?).unwrap();
-    connect(&db).await
+/// Runs both subjects. `env` is a command that ends with the program `env`.
+fn run_subjects(mut env: Command, executable: &Path) -> Ran {
+    let psqlrc = directory(&[("rc", r"\timing on")]).join("rc");
+    let filter = test_name(module_path!(), "step_");
+    env.env("PSQLRC", psqlrc)
+        .args(MISLEADING_VARIABLES)
+        .arg(executable)
+        .args(["--nocapture", "--test-threads=1", &filter]);
+
+    let ran = run_to_the_end(&mut env).passed();
+    ran.says(&["2 passed"]);
+    ran
 }
 
-#[peer_test(strict)]
-#[ignore = "run by another test"]
-async fn driven_2_after() -> peer::Result {
-    let kept = KEPT.get().unwrap();
-    let left = kept
-        .sql("TABLE orders; SELECT datname FROM pg_database WHERE datname ~ 'driven'")
-        .await?;
-    assert_eq!(left, kept.name());
-    Ok(())
-}
-
-/// `env` is a command that ends with the program `env`.
-fn run_both(mut env: Command, executable: &Path) -> Ran {
-    env.args(MISLEADING)
-        .env("PSQLRC", directory(&[("rc", r"\timing on")]).join("rc"));
-    env.arg(executable).args([
-        "--ignored",
-        "--nocapture",
-        "--test-threads=1",
-        &test_name(module_path!(), "driven_"),
-    ]);
-    whole_run(&mut env).passed()
-}
-
-fn plain(program: &str) -> Command {
+fn command_without_limit(program: &str) -> Command {
     let mut command = Command::new(program);
     without_harness(&mut command);
     command
 }
 
-fn with_conda(version: &str) {
-    let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
-    let cache = cache.unwrap_or_else(|| std::env::home_dir().unwrap().join(".cache"));
-    let bin = cache.join(format!("peer-postgresql-{version}/bin"));
-    if !bin.exists() {
-        skip(format!(
-            "{} is not installed; see .ci/install.sh",
-            bin.display()
-        ));
-    }
-    let mut env = plain("env");
+fn assert_works_with(version: &str) {
+    let bin = installed_by_ci(&format!("peer-postgresql-{version}"));
+    let mut env = command_without_limit("env");
     env.env("PEER_POSTGRES_BIN", bin);
-    run_both(env, &std::env::current_exe().unwrap()).says(&[&format!("PostgreSQL {version}")]);
+
+    let ran = run_subjects(env, &Harness::Main.executable());
+    ran.says(&[&format!("PostgreSQL {version}")]);
 }
 
 #[peer_test(timetrap = "off")]
 async fn version_12() {
-    with_conda("12.3");
+    assert_works_with("12.3");
 }
 
 #[peer_test(timetrap = "off")]
 async fn version_18() {
-    with_conda("18");
+    assert_works_with("18");
 }
 
 #[peer_test(timetrap = "off")]
 async fn the_installed_version_as_an_ordinary_user() -> peer::Result {
-    installed("initdb", "postgresql");
-    let (own, folder) = (std::env::current_exe()?, Folder::new());
+    needs_postgres();
+    let executable = Harness::Main.executable();
     if !rustix::process::geteuid().is_root() {
-        run_both(plain("env"), &own);
+        run_subjects(command_without_limit("env"), &executable);
         return Ok(());
     }
-    std::fs::copy(own, folder.path("tests"))?;
-    std::os::unix::fs::chown(folder.path(""), Some(65534), Some(65534))?;
-    let mut env = plain("setpriv");
-    env.args(["--reuid=65534", "--regid=65534", "--clear-groups", "env"])
-        .current_dir(folder.path(""));
-    env.envs(["HOME", "TMPDIR", "XDG_RUNTIME_DIR"].map(|name| (name, folder.path(""))));
-    run_both(env, &folder.path("tests"));
+
+    // The other user may be unable to reach the target directory.
+    let folder = Folder::new();
+    let home = folder.path("");
+    let copy = folder.path("tests");
+    support::copy_program(&executable, &copy);
+    std::os::unix::fs::chown(&home, Some(NOBODY), Some(NOBODY))?;
+
+    let mut env = command_without_limit("setpriv");
+    env.arg(format!("--reuid={NOBODY}"))
+        .arg(format!("--regid={NOBODY}"))
+        .args(["--clear-groups", "env"])
+        .current_dir(&home);
+    for name in ["HOME", "TMPDIR", "XDG_RUNTIME_DIR"] {
+        env.env(name, &home);
+    }
+    run_subjects(env, &copy);
     Ok(())
 }

@@ -11,9 +11,8 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 
-use super::redis_driver::{
-    DrivenTest, LeaseOutcome, Machine, command_in, keys, kill_clients, redis_with_databases,
-};
+use super::leasing_test::{LeaseOutcome, LeasingTest, Machine};
+use super::{command_in, keys, kill_clients, redis_with_databases};
 
 const DATABASES: u16 = 4;
 const STEPS_PER_STORM: usize = 100;
@@ -60,7 +59,7 @@ enum TestState {
 }
 
 struct LiveTest {
-    driven: DrivenTest,
+    subject: LeasingTest,
     database: u16,
     state: TestState,
     is_lease_broken: bool,
@@ -81,7 +80,8 @@ struct Storm<'a> {
 }
 
 impl Storm<'_> {
-    /// Does nothing if no test or database is in the state that the step needs.
+    /// Returns `None`, and does nothing, if no test or database is in the state that the step
+    /// needs.
     async fn perform(&mut self, step: Step, key: String) -> Option<()> {
         match step {
             Step::Start => self.start_test().await?,
@@ -94,7 +94,7 @@ impl Storm<'_> {
             Step::Write => {
                 let index = self.choose_test(|state| state == TestState::Running)?;
                 let test = &mut self.tests[index];
-                test.driven.run(&format!("SET {key} 1")).await;
+                test.subject.run(&format!("SET {key} 1")).await;
                 test.keys.push(key.clone());
                 self.expected_keys.insert(key, test.database);
             }
@@ -109,12 +109,12 @@ impl Storm<'_> {
             Step::Kill => {
                 let index = self.choose_test(|state| state != TestState::PausedDuringFinish)?;
                 let test = self.tests.remove(index);
-                test.driven.process.kill().await.unwrap();
+                test.subject.process.kill().await.unwrap();
                 self.count("killed tests");
             }
             Step::Pause => {
                 let index = self.choose_test(|state| state == TestState::Running)?;
-                self.tests[index].driven.process.pause().await.unwrap();
+                self.tests[index].subject.process.pause().await.unwrap();
                 self.tests[index].state = TestState::Paused;
             }
             Step::Resume => {
@@ -166,14 +166,14 @@ impl Storm<'_> {
         Some(())
     }
 
-    async fn spawn_test(&mut self) -> DrivenTest {
+    async fn spawn_test(&mut self) -> LeasingTest {
         // After a restart without persistence, nothing tells another machine of a paused test.
         let machine = if self.is_persistent && self.random.random() {
             Machine::There
         } else {
             Machine::Here
         };
-        DrivenTest::start(self.server.url(), machine).await
+        LeasingTest::start(self.server.url(), machine).await
     }
 
     async fn start_test(&mut self) -> Option<()> {
@@ -181,12 +181,12 @@ impl Storm<'_> {
         let unused = self.choose_database(|_| true)?;
         self.empty(unused).await;
 
-        let driven = self.spawn_test().await;
-        match driven.lease().await {
+        let subject = self.spawn_test().await;
+        match subject.lease().await {
             LeaseOutcome::Leased(database) => {
                 self.count("leases");
                 self.tests.push(LiveTest {
-                    driven,
+                    subject,
                     database,
                     state: TestState::Running,
                     is_lease_broken: false,
@@ -195,11 +195,11 @@ impl Storm<'_> {
             }
             LeaseOutcome::Waits => {
                 self.count("waits");
-                driven.kill_unless_refused().await;
+                subject.kill_unless_refused().await;
             }
             LeaseOutcome::Failed => {
                 self.count("refusals");
-                driven.exited(101).await;
+                subject.exited(101).await;
             }
         }
         Some(())
@@ -207,7 +207,7 @@ impl Storm<'_> {
 
     async fn finish_test(&mut self, index: usize) {
         let test = self.tests.remove(index);
-        test.driven.finish().await;
+        test.subject.finish().await;
         if test.is_lease_broken {
             self.count("ends after a break");
             return;
@@ -225,22 +225,25 @@ impl Storm<'_> {
         for key in &self.tests[index].keys {
             self.expected_keys.remove(key);
         }
-        self.tests[index].driven.process.end_input().unwrap();
+        self.tests[index].subject.process.end_input().unwrap();
         self.delay().await;
 
         let test = &mut self.tests[index];
         test.state = TestState::PausedDuringFinish;
-        if test.driven.process.pause().await.is_err() {
-            self.tests.remove(index).driven.exited(0).await;
+        let paused = test.subject.process.pause().await;
+        if paused.is_err() {
+            let test = self.tests.remove(index);
+            test.subject.exited(0).await;
         }
     }
 
     async fn resume_test(&mut self, index: usize) {
         let test = &mut self.tests[index];
-        let resumed = test.driven.process.resume().await;
+        let resumed = test.subject.process.resume().await;
         if test.state == TestState::PausedDuringFinish {
             // The process may have exited just before the pause.
-            self.tests.remove(index).driven.exited(0).await;
+            let test = self.tests.remove(index);
+            test.subject.exited(0).await;
         } else {
             resumed.unwrap();
             test.state = TestState::Running;
@@ -276,7 +279,9 @@ impl Storm<'_> {
     fn choose_database(&mut self, is_obstacle: impl Fn(&LiveTest) -> bool) -> Option<u16> {
         let obstacles = self.tests.iter().filter(|test| is_obstacle(test));
         let taken: Vec<u16> = obstacles.map(|test| test.database).collect();
-        let others: Vec<u16> = (1..=DATABASES).filter(|it| !taken.contains(it)).collect();
+        let others: Vec<u16> = (1..=DATABASES)
+            .filter(|number| !taken.contains(number))
+            .collect();
         others.choose(&mut self.random).copied()
     }
 

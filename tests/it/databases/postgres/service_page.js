@@ -1,0 +1,7 @@
+// Runs in a page for reports.rs, after tests/support/src/browser.js.
+
+const service = () => ({
+  lanes: all("svg [role=button]:not(.mark, .error, .warning)").map(label => label.firstChild.textContent),
+  warnings: texts("#lines .warning span:last-child"),
+  rows: all("#files > table tr, #files > details").length,
+});
