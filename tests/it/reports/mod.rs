@@ -16,3 +16,7 @@ mod pages;
 mod rerun;
 mod secrets;
 mod wording;
+mod facts;
+mod logged;
+mod memory;
+mod tutorial;

@@ -1,6 +1,0 @@
-//! Messages in both directions.
-
-mod groups;
-mod messages;
-mod refused;
-mod traffic;
