@@ -198,7 +198,7 @@ start_docker() {
 # Two newer releases of Erlang, from newer releases of Debian, both at once.
 unpack_debians() {
     command -v debootstrap >/dev/null || from_debian debootstrap
-    run 15m xargs --max-args=1 --max-procs=2 tests/erlang/debian <<<"trixie sid"
+    run 15m xargs --max-args=1 --max-procs=2 tests/fixtures/programs/erlang/debian <<<"trixie sid"
 }
 
 # What the tests of the step `programs` use. `PEER_FAIL_ON_SKIP` makes them fail without it.
