@@ -5,22 +5,26 @@ use peer::erlang::{self, Atom, Caller, Class, Erlang};
 use peer::prelude::*;
 use support::installed::installed;
 
+/// The code without its layout, and without the lines in which a copy may differ from the book.
+fn essential_code(text: &str) -> String {
+    text.lines()
+        .map(str::trim)
+        .filter(|line| !line.starts_with("use ") && !line.starts_with("installed("))
+        .collect()
+}
+
 #[peer_test]
-async fn the_examples_are_those_of_the_book() {
-    /// It needs a project of the reader.
+fn the_examples_are_those_of_the_book() {
+    /// This example needs a project of the reader.
     const NOT_RUN: &str = "orders_are_accepted";
-    let code = |text: &str| -> String {
-        text.lines()
-            .map(str::trim)
-            .filter(|line| !line.starts_with("use ") && !line.starts_with("installed("))
-            .collect()
-    };
-    let here = code(include_str!("book.rs"));
-    let blocks = include_str!("../../docs/src/erlang.md")
+
+    let copies = essential_code(include_str!("book.rs"));
+    let blocks: Vec<_> = include_str!("../../../docs/src/erlang.md")
         .split("```")
-        .filter(|block| block.starts_with("rust"));
-    let blocks: Vec<_> = blocks.filter(|block| !block.contains(NOT_RUN)).collect();
+        .filter(|block| block.starts_with("rust") && !block.contains(NOT_RUN))
+        .collect();
     assert!(!blocks.is_empty());
+
     for block in blocks {
         let (attributes, example) = block.split_once('\n').unwrap();
         assert!(
@@ -28,7 +32,7 @@ async fn the_examples_are_those_of_the_book() {
             "add `no_run` to this example:\n{example}"
         );
         assert!(
-            here.contains(&code(example)),
+            copies.contains(&essential_code(example)),
             "copy this example into {}:\n{example}",
             file!()
         );

@@ -1,18 +1,53 @@
 //! A Rust peer reads flags, cookies and names as `erl` does. Each case runs with both.
 
 use std::fs;
+use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use peer::erlang::{self, Erlang, Node, Term};
 use peer::prelude::*;
-use support::installed::{installed, skip_unavailable};
-use support::{DEADLINE, command, example, run};
+use support::installed::installed;
+use support::listening::listeners;
+use support::sshd::needs_root;
+use support::{DEADLINE, command, run};
 
-use crate::sockets::listeners;
+use super::rust_peers::peer_node;
 
 fn executables() -> [PathBuf; 2] {
-    [installed("erl", "erlang-base"), example("peer_node")]
+    [installed("erl", "erlang-base"), peer_node()]
+}
+
+/// How the origin starts a peer.
+#[derive(Debug)]
+struct PeerSettings {
+    args: String,
+    /// An Erlang expression for the options of `peer:start`. It may use the default options `O`,
+    /// and the executable `E`.
+    options: String,
+}
+
+impl PeerSettings {
+    fn new() -> Self {
+        Self::with_args("")
+    }
+
+    fn with_args(args: impl Into<String>) -> Self {
+        Self {
+            args: args.into(),
+            options: "O".to_owned(),
+        }
+    }
+
+    fn options(mut self, options: impl Into<String>) -> Self {
+        self.options = options.into();
+        self
+    }
+
+    /// Replaces the options by the default ones with this variable.
+    fn only_env(self, name: &str, value: &str) -> Self {
+        self.options(format!("O#{{env => [{{{name:?}, {value:?}}}]}}"))
+    }
 }
 
 /// An Erlang node that starts peers. They inherit its EPMD and its cookie file.
@@ -25,46 +60,40 @@ impl Origin {
     async fn start() -> peer::Result<Self> {
         installed("erl", "erlang-base");
         let cluster = erlang::node().start().await?;
-        let node =
-            peer::start_link(StartOptions::new().erlang(Erlang::new().cluster(&cluster))).await?;
+        let options = StartOptions::new().erlang(Erlang::new().cluster(&cluster));
+        let node = peer::start_link(options).await?;
         Ok(Self { node, cluster })
     }
 
-    /// Starts a peer. `options` changes its map `O`, and may use its executable `E`. Returns its
-    /// process id.
-    async fn peer(&self, executable: &Path, args: &str, options: &str) -> peer::Result<u32> {
+    /// Starts a peer, and returns its process id.
+    async fn start_peer(&self, executable: &Path, settings: &PeerSettings) -> peer::Result<u32> {
+        let PeerSettings { args, options } = settings;
         let args =
             format!("-hidden -start_epmd false {args} -kernel inet_dist_use_interface loopback");
         let start = format!(
             r#"E = {executable:?},
-            O = #{{exec => E, name => peer:random_name(), host => "localhost", connection => standard_io,
-                args => string:lexemes({args:?}, " ")}},
+            O = #{{exec => E, name => peer:random_name(), host => "localhost",
+                connection => standard_io, args => string:lexemes({args:?}, " ")}},
             {{ok, P, N}} = peer:start({options}), persistent_term:put(peer, {{P, N}}),
             list_to_integer(peer:call(P, os, getpid, []))"#
         );
         Ok(self.node.eval(start).timeout(DEADLINE).await?)
     }
 
-    /// Evaluates code with the last peer `P` and its name `N`, and stops that peer.
-    async fn finish(&self, code: &str) -> peer::Result<String> {
+    /// Evaluates code with the last peer `P` and its name `N`, and then stops that peer.
+    async fn eval_and_stop(&self, code: &str) -> peer::Result<String> {
         let code =
             format!("{{P, N}} = persistent_term:get(peer), try {code} after peer:stop(P) end");
-        Ok(self
-            .node
-            .eval::<Term>(code)
-            .timeout(DEADLINE)
-            .await?
-            .to_string())
+        let result: Term = self.node.eval(code).timeout(DEADLINE).await?;
+        Ok(result.to_string())
     }
 
-    async fn check(&self, args: &str, options: &str, code: &str, expected: &str) -> peer::Result {
+    /// Checks the result of `code` for a peer of each executable.
+    async fn check(&self, settings: &PeerSettings, code: &str, expected: &str) -> peer::Result {
         for executable in executables() {
-            self.peer(&executable, args, options).await?;
-            assert_eq!(
-                self.finish(code).await?,
-                expected,
-                "{executable:?} {args} {options}"
-            );
+            self.start_peer(&executable, settings).await?;
+            let result = self.eval_and_stop(code).await?;
+            assert_eq!(result, expected, "{executable:?} {settings:?}");
         }
         Ok(())
     }
@@ -72,29 +101,25 @@ impl Origin {
 
 #[peer_test(weight = 2, leaks = "report")]
 async fn flags_come_from_arguments_variables_and_files() -> peer::Result {
-    let (origin, file) = (Origin::start().await?, peer::priv_dir()?.join("args"));
+    const TICKTIME: &str = "peer:call(P, net_kernel, get_net_ticktime, [])";
+    let origin = Origin::start().await?;
+
+    let settings = PeerSettings::with_args("-kernel other 1 net_ticktime 598");
+    origin.check(&settings, TICKTIME, "598").await?;
+
+    let file = peer::priv_dir()?.join("args");
     fs::write(&file, "# A comment\n+A 2 -kernel 'net_ticktime' 200 # 4\n")?;
-    let ticktime = "peer:call(P, net_kernel, get_net_ticktime, [])";
-    origin
-        .check("-kernel other 1 net_ticktime 598", "O", ticktime, "598")
-        .await?;
-    origin
-        .check(
-            &format!("-args_file {}", file.display()),
-            "O",
-            ticktime,
-            "200",
-        )
-        .await?;
+    let settings = PeerSettings::with_args(format!("-args_file {}", file.display()));
+    origin.check(&settings, TICKTIME, "200").await?;
+
     for (variable, expected) in [
         ("ERL_AFLAGS", "80"),
         ("ERL_FLAGS", "120"),
         ("ERL_ZFLAGS", "120"),
     ] {
-        let options = format!(r#"O#{{env => [{{"{variable}", "-kernel net_ticktime 120"}}]}}"#);
-        origin
-            .check("-kernel net_ticktime 80", &options, ticktime, expected)
-            .await?;
+        let settings = PeerSettings::with_args("-kernel net_ticktime 80")
+            .only_env(variable, "-kernel net_ticktime 120");
+        origin.check(&settings, TICKTIME, expected).await?;
     }
     Ok(())
 }
@@ -103,150 +128,134 @@ async fn flags_come_from_arguments_variables_and_files() -> peer::Result {
 async fn flags_say_where_a_node_listens() -> peer::Result {
     let origin = Origin::start().await?;
     for executable in executables() {
-        let [first, second, no_epmd] = [peer::free_port()?, peer::free_port()?, peer::free_port()?];
-        let args =
-            format!("-kernel inet_dist_listen_min {first} inet_dist_use_interface {{127,0,0,2}}");
-        assert_eq!(
-            listeners(origin.peer(&executable, &args, "O").await?),
-            [([127, 0, 0, 2], first).into()]
-        );
-        origin.finish("ok").await?;
+        let port = peer::free_port()?;
+        let settings = PeerSettings::with_args(format!(
+            "-kernel inet_dist_listen_min {port} inet_dist_use_interface {{127,0,0,2}}"
+        ));
+        let pid = origin.start_peer(&executable, &settings).await?;
+        assert_eq!(listeners(pid), [SocketAddr::from(([127, 0, 0, 2], port))]);
+        origin.eval_and_stop("ok").await?;
 
-        assert_eq!(
-            listeners(origin.peer(&executable, "-dist_listen false", "O").await?),
-            []
-        );
-        assert_eq!(
-            origin
-                .finish("peer:call(P, net_adm, ping, [node()])")
-                .await?,
-            "pong"
-        );
+        let settings = PeerSettings::with_args("-dist_listen false");
+        let pid = origin.start_peer(&executable, &settings).await?;
+        assert_eq!(listeners(pid), []);
+        let ping_origin = "peer:call(P, net_adm, ping, [node()])";
+        assert_eq!(origin.eval_and_stop(ping_origin).await?, "pong");
 
-        // As in two containers: no EPMD, and the same port on each host.
+        // As in two containers, there is no EPMD, and each host has the same port.
+        let port = peer::free_port()?;
+        let no_epmd = peer::free_port()?;
         for host in [4, 5] {
-            let args = format!(
-                "-erl_epmd_port {second} -kernel inet_dist_use_interface {{127,0,0,{host}}}"
-            );
-            let env = format!(r#"[{{"ERL_EPMD_PORT", "{no_epmd}"}}]"#);
+            let args =
+                format!("-erl_epmd_port {port} -kernel inet_dist_use_interface {{127,0,0,{host}}}");
             let options = format!(
-                r#"O#{{name => lambda, host => "127.0.0.{host}", longnames => true, env => {env}}}"#
+                r#"O#{{name => lambda, host => "127.0.0.{host}", longnames => true,
+                    env => [{{"ERL_EPMD_PORT", "{no_epmd}"}}]}}"#
             );
+            let settings = PeerSettings::with_args(args).options(options);
+            let pid = origin.start_peer(&executable, &settings).await?;
             assert_eq!(
-                listeners(origin.peer(&executable, &args, &options).await?),
-                [([127, 0, 0, host], second).into()]
+                listeners(pid),
+                [SocketAddr::from(([127, 0, 0, host], port))]
             );
         }
-        assert_eq!(
-            origin
-                .finish("peer:call(P, net_adm, ping, ['lambda@127.0.0.4'])")
-                .await?,
-            "pong"
-        );
+        let ping_first = "peer:call(P, net_adm, ping, ['lambda@127.0.0.4'])";
+        assert_eq!(origin.eval_and_stop(ping_first).await?, "pong");
     }
     Ok(())
 }
 
 #[peer_test(weight = 2, leaks = "report")]
 async fn cookies_come_from_flags_and_files() -> peer::Result {
-    let (origin, home) = (Origin::start().await?, peer::priv_dir()?);
-    let (ping, other) = (
-        "net_adm:ping(N)",
-        format!("-setcookie {}", rand::random::<u128>()),
-    );
-    origin
-        .check(
-            "",
-            &format!(r#"O#{{env => [{{"ERL_FLAGS", "{other}"}}]}}"#),
-            ping,
-            "pang",
-        )
-        .await?;
-    origin
-        .check(
-            &format!(
-                "{other} -setcookie {} {}",
-                origin.node.node(),
-                origin.cluster.cookie()
-            ),
-            "O",
-            ping,
-            "pong",
-        )
-        .await?;
+    const PING: &str = "net_adm:ping(N)";
+    let origin = Origin::start().await?;
+    let cookie = origin.cluster.cookie();
 
-    let options = format!(r#"O#{{env => [{{"HOME", {home:?}}}, {{"XDG_CONFIG_HOME", false}}]}}"#);
-    let created = format!(
-        "F = {:?}, {{ok, C}} = file:read_file(F), ok = file:delete(F), binary_to_atom(C) == \
-         peer:call(P, erlang, get_cookie, [])",
+    let other_cookie = format!("-setcookie {}", rand::random::<u128>());
+    let settings = PeerSettings::new().only_env("ERL_FLAGS", &other_cookie);
+    origin.check(&settings, PING, "pang").await?;
+
+    let cookie_for_origin = format!("-setcookie {} {cookie}", origin.node.node());
+    let settings = PeerSettings::with_args(format!("{other_cookie} {cookie_for_origin}"));
+    origin.check(&settings, PING, "pong").await?;
+
+    // A peer without a cookie creates the file.
+    let home = peer::priv_dir()?;
+    let in_own_home = PeerSettings::new().options(format!(
+        r#"O#{{env => [{{"HOME", {home:?}}}, {{"XDG_CONFIG_HOME", false}}]}}"#
+    ));
+    let file_has_its_cookie = format!(
+        "F = {:?}, {{ok, C}} = file:read_file(F), ok = file:delete(F),
+        binary_to_atom(C) == peer:call(P, erlang, get_cookie, [])",
         home.join(".erlang.cookie")
     );
-    origin.check("", &options, &created, "true").await?;
+    origin
+        .check(&in_own_home, &file_has_its_cookie, "true")
+        .await?;
+
     let file = home.join(".config/erlang/.erlang.cookie");
     fs::create_dir_all(file.parent().unwrap())?;
-    fs::write(&file, origin.cluster.cookie())?;
+    fs::write(&file, cookie)?;
     fs::set_permissions(file, fs::Permissions::from_mode(0o400))?;
-    origin.check("", &options, ping, "pong").await
+    origin.check(&in_own_home, PING, "pong").await
 }
 
 #[peer_test(weight = 2, leaks = "report")]
 async fn a_node_knows_itself_and_others() -> peer::Result {
     let origin = Origin::start().await?;
-    let nodes = "pong = net_adm:ping(N), Names = #{N => peer, node() => origin},
-        [try lists:sort([map_get(Node, Names) || Node <- peer:call(P, erlang, nodes, [Kind])]) catch error:Why -> Why end
-            || Kind <- [this, visible, hidden, [this, connected], wrong]]";
+
+    let nodes_by_kind = "pong = net_adm:ping(N), Names = #{N => peer, node() => origin},
+        [try lists:sort([map_get(Node, Names) || Node <- peer:call(P, erlang, nodes, [Kind])])
+         catch error:Why -> Why
+         end || Kind <- [this, visible, hidden, [this, connected], wrong]]";
+    let expected = "[[peer],[],[origin],[origin,peer],badarg]";
     origin
-        .check("", "O", nodes, "[[peer],[],[origin],[origin,peer],badarg]")
+        .check(&PeerSettings::new(), nodes_by_kind, expected)
         .await?;
-    let own = "{N, peer:call(P, erlang, nodes, [this])}";
-    origin
-        .check(
-            "-kernel start_distribution false",
-            "O",
-            own,
-            "{nonode@nohost,[nonode@nohost]}",
-        )
-        .await
+
+    let undistributed = PeerSettings::with_args("-kernel start_distribution false");
+    let own_names = "{N, peer:call(P, erlang, nodes, [this])}";
+    let expected = "{nonode@nohost,[nonode@nohost]}";
+    origin.check(&undistributed, own_names, expected).await
 }
 
 #[peer_test(weight = 2, leaks = "report")]
 async fn a_long_name_has_the_domain_of_the_machine() -> peer::Result {
-    if !rustix::process::geteuid().is_root() {
-        skip_unavailable("only root may give a process its own host name");
-    }
-    let (origin, hosts) = (Origin::start().await?, peer::priv_dir()?.join("hosts"));
+    needs_root("give a process its own host name");
+    let origin = Origin::start().await?;
+    let hosts = peer::priv_dir()?.join("hosts");
     fs::write(
         &hosts,
         "127.0.0.1 localhost\n127.0.0.1 box.example.test box\n",
     )?;
+
     for host in ["box", "box.example.test"] {
         let script = format!(
-            r#"hostname {host}; mount --bind "$0" /etc/hosts; mount --bind /dev/null /etc/resolv.conf; exec "$@""#
+            "hostname {host}; mount --bind \"$0\" /etc/hosts; \
+             mount --bind /dev/null /etc/resolv.conf; exec \"$@\""
         );
         let exec = format!(
-            r#"{{os:find_executable("unshare"), ["--uts", "--mount", "sh", "-ec", {script:?}, {hosts:?}, E]}}"#
+            r#"{{os:find_executable("unshare"),
+                ["--uts", "--mount", "sh", "-ec", {script:?}, {hosts:?}, E]}}"#
         );
-        let options = format!("maps:remove(host, O#{{longnames => true, exec => {exec}}})");
+        let settings = PeerSettings::new().options(format!(
+            "maps:remove(host, O#{{longnames => true, exec => {exec}}})"
+        ));
+        let host_of_name = r#"string:find(atom_to_list(N), "@")"#;
         origin
-            .check(
-                "",
-                &options,
-                r#"string:find(atom_to_list(N), "@")"#,
-                r#""@box.example.test""#,
-            )
+            .check(&settings, host_of_name, r#""@box.example.test""#)
             .await?;
     }
     Ok(())
 }
 
 #[peer_test]
-async fn what_a_rust_node_cannot_do_is_refused_by_name() -> peer::Result {
+fn what_a_rust_node_cannot_do_is_refused_by_name() -> peer::Result {
     let no_epmd = peer::free_port()?;
-    for (args, text) in [
-        (
-            "",
-            &*format!("help: start EPMD with `epmd -daemon -port {no_epmd}`"),
-        ),
+    let epmd_hint = format!("help: start EPMD with `epmd -daemon -port {no_epmd}`");
+
+    for (args, message) in [
+        ("", epmd_hint.as_str()),
         (
             "-proto_dist inet_tls",
             "does not support `-proto_dist inet_tls`",
@@ -257,15 +266,17 @@ async fn what_a_rust_node_cannot_do_is_refused_by_name() -> peer::Result {
         ),
         ("-args_file /none", "cannot read `-args_file /none`"),
     ] {
-        let mut node = command(example("peer_node"));
+        let mut node = command(peer_node());
         node.args(["-sname", "a@localhost", "-user", "peer"])
-            .args(args.split_whitespace());
-        node.env("PEER_OTP", "1")
+            .args(args.split_whitespace())
+            .env("PEER_OTP", "1")
             .env("ERL_EPMD_PORT", no_epmd.to_string())
             .env("HOME", peer::priv_dir()?);
         let ran = run(&mut node);
-        ran.says(&[text]);
-        assert!(!ran.text().contains("\\n"), "{}", ran.text());
+
+        ran.says(&[message]);
+        let text = ran.text();
+        assert!(!text.contains("\\n"), "a line break is escaped: {text}");
     }
     Ok(())
 }

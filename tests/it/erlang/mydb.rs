@@ -1,15 +1,12 @@
 //! The suites in `examples/mydb`, which test a Rust server from Common Test and from ExUnit.
 
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 use peer::erlang;
 use peer::prelude::*;
 use support::installed::installed;
-use support::{example, says};
-
-const SUITES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/mydb");
+use support::{fixtures, root, says};
 
 #[peer_test(timetrap = "2m", leaks = "report")]
 async fn the_common_test_suite_passes() -> peer::Result {
@@ -17,7 +14,7 @@ async fn the_common_test_suite_passes() -> peer::Result {
     // `ct_run` writes the compiled suite beside its source.
     let directory = peer::priv_dir()?;
     fs::copy(
-        Path::new(SUITES).join("mydb_SUITE.erl"),
+        root().join("examples/mydb/mydb_SUITE.erl"),
         directory.join("mydb_SUITE.erl"),
     )?;
     // The suite uses the EPMD of this node, which ends with the test.
@@ -29,7 +26,7 @@ async fn the_common_test_suite_passes() -> peer::Result {
         .current_dir(&directory)
         .env("HOME", &directory)
         .env("ERL_EPMD_PORT", node.epmd_port().to_string())
-        .env("MYDB", example("mydb"));
+        .env("MYDB", fixtures::executable("mydb"));
     let output = peer::run(ct_run).await?;
 
     says(&output, &["4 ok, 0 failed of 4 test cases"]);
@@ -40,8 +37,8 @@ async fn the_common_test_suite_passes() -> peer::Result {
 async fn the_exunit_test_passes() -> peer::Result {
     let mut elixir = Command::new(installed("elixir", "elixir"));
     elixir
-        .arg(Path::new(SUITES).join("mydb_test.exs"))
-        .env("MYDB", example("mydb"));
+        .arg(root().join("examples/mydb/mydb_test.exs"))
+        .env("MYDB", fixtures::executable("mydb"));
     let output = peer::run(elixir).await?;
 
     says(&output, &["1 test, 0 failures"]);

@@ -10,6 +10,9 @@ use peer::prelude::*;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde::{Deserialize, Serialize};
+use support::installed::installed;
+
+use super::script;
 
 /// A type like those of users, with many kinds of values.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
@@ -34,74 +37,73 @@ enum Kind {
     Fields { any: Term },
 }
 
-fn kind(random: &mut StdRng) -> Kind {
-    match random.random_range(0..4) {
+fn random_kind(rng: &mut StdRng) -> Kind {
+    match rng.random_range(0..4) {
         0 => Kind::NoData,
-        1 => Kind::One(Box::new(kind(random))),
-        2 => Kind::Two(random.random(), random.random()),
+        1 => Kind::One(Box::new(random_kind(rng))),
+        2 => Kind::Two(rng.random(), rng.random()),
         _ => Kind::Fields {
-            any: Term::new(&(random.random::<i64>(), "any")).unwrap(),
+            any: Term::new(&(rng.random::<i64>(), "any")).unwrap(),
         },
     }
 }
 
-fn value(random: &mut StdRng) -> Value {
-    fn text(random: &mut StdRng) -> String {
-        (0..random.random_range(0..9))
-            .map(|_| random.random::<char>())
-            .collect()
-    }
+fn random_text(rng: &mut StdRng) -> String {
+    let length = rng.random_range(0..9);
+    (0..length).map(|_| rng.random::<char>()).collect()
+}
+
+fn random_value(rng: &mut StdRng) -> Value {
     Value {
         integers: (
-            random.random::<i64>() >> random.random_range(0..64),
-            random.random(),
-            random.random(),
-            random.random(),
+            rng.random::<i64>() >> rng.random_range(0..64),
+            rng.random(),
+            rng.random(),
+            rng.random(),
         ),
-        float: random.random::<f64>() * 1e30,
+        float: rng.random::<f64>() * 1e30,
         texts: (
-            random.random(),
-            text(random),
-            Charlist::new(text(random)),
-            Atom::new(text(random)),
+            rng.random(),
+            random_text(rng),
+            Charlist::new(random_text(rng)),
+            Atom::new(random_text(rng)),
         ),
-        bytes: (0..random.random_range(0..9))
-            .map(|_| random.random())
+        bytes: (0..rng.random_range(0..9)).map(|_| rng.random()).collect(),
+        words: (0..rng.random_range(0..9))
+            .map(|_| rng.random_range(0..300))
             .collect(),
-        words: (0..random.random_range(0..9))
-            .map(|_| random.random_range(0..300))
-            .collect(),
-        option: [None, Some(None), Some(Some(random.random()))][random.random_range(0..3)],
-        result: if random.random() {
+        option: [None, Some(None), Some(Some(rng.random()))][rng.random_range(0..3)],
+        result: if rng.random() {
             Ok(())
         } else {
-            Err(text(random))
+            Err(random_text(rng))
         },
-        kind: kind(random),
-        map: (0..random.random_range(0..4))
-            .map(|key| ((text(random), key), vec![None, Some(key)]))
+        kind: random_kind(rng),
+        map: (0..rng.random_range(0..4))
+            .map(|key| ((random_text(rng), key), vec![None, Some(key)]))
             .collect(),
-        next: random.random_ratio(1, 3).then(|| Box::new(value(random))),
+        next: rng.random_ratio(1, 3).then(|| Box::new(random_value(rng))),
     }
 }
 
-/// Reads a sequence of byte strings, each behind its length.
-fn read(path: &Path) -> Vec<Vec<u8>> {
+/// Reads a file of records. Each is a 32-bit length, followed by that many bytes.
+fn read_records(path: &Path) -> Vec<Vec<u8>> {
     let file = std::fs::read(path).unwrap();
-    let (mut rest, mut all) = (&file[..], Vec::new());
-    while let Some((length, behind)) = rest.split_first_chunk() {
-        let (bytes, behind) = behind.split_at(u32::from_be_bytes(*length) as usize);
-        all.push(bytes.to_vec());
-        rest = behind;
+    let mut records = Vec::new();
+    let mut rest = &file[..];
+    while let Some((length, after_length)) = rest.split_first_chunk() {
+        let (record, after_record) = after_length.split_at(u32::from_be_bytes(*length) as usize);
+        records.push(record.to_vec());
+        rest = after_record;
     }
-    all
+    records
 }
 
-fn write(path: &Path, all: impl IntoIterator<Item = Vec<u8>>) {
+fn write_records(path: &Path, records: impl IntoIterator<Item = Vec<u8>>) {
     let mut file = Vec::new();
-    for bytes in all {
-        file.extend(u32::try_from(bytes.len()).unwrap().to_be_bytes());
-        file.extend(bytes);
+    for record in records {
+        file.extend(u32::try_from(record.len()).unwrap().to_be_bytes());
+        file.extend(record);
     }
     std::fs::write(path, file).unwrap();
 }
@@ -110,56 +112,56 @@ fn write(path: &Path, all: impl IntoIterator<Item = Vec<u8>>) {
 async fn terms_are_the_same_on_both_sides() -> peer::Result {
     let count = std::env::var("TERMS").unwrap_or_else(|_| "20000".to_owned());
     let folder = peer::priv_dir()?;
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/erlang/terms.escript");
-    let erlang = StartOptions::new()
+    let options = StartOptions::new()
         .name(ct_peer_name!())
-        .program(support::installed::installed("escript", "erlang-base"))
-        .args([script.as_ref(), folder.as_os_str(), count.as_ref()])
+        .program(installed("escript", "erlang-base"))
+        .arg(script("terms.escript"))
+        .arg(&folder)
+        .arg(count)
         .input(Input::Fed)
         .ready(Ready::Line("written"))
         .wait_boot(WaitBoot::For(peer::UNLIMITED));
-    let erlang = peer::start_link(erlang).await?;
+    let erlang = peer::start_link(options).await?;
 
-    let terms = read(&folder.join("terms"));
-    let terms = terms
+    // Erlang has written random terms. It gets them back, both encoded and as text.
+    let terms: Vec<_> = read_records(&folder.join("terms"))
         .iter()
-        .map(|bytes| Term::from_binary(bytes).unwrap_or_else(|error| panic!("{error}: {bytes:?}")));
-    let terms: Vec<_> = terms.collect();
-    write(
-        &folder.join("terms.again"),
-        terms.iter().map(Term::to_binary),
-    );
-    write(
-        &folder.join("texts"),
-        terms
-            .iter()
-            .filter(|term| is_data(term))
-            .map(|term| term.to_string().into_bytes()),
-    );
+        .map(|bytes| Term::from_binary(bytes).unwrap_or_else(|error| panic!("{error}: {bytes:?}")))
+        .collect();
+    let encoded = terms.iter().map(Term::to_binary);
+    write_records(&folder.join("terms.again"), encoded);
+    let texts = terms
+        .iter()
+        .filter(|term| is_data(term))
+        .map(|term| term.to_string().into_bytes());
+    write_records(&folder.join("texts"), texts);
+
+    // Erlang also gets random Rust values, which it decodes and encodes again.
     let seed = rand::random();
     println!("the seed of the values is {seed}");
-    let mut random = StdRng::seed_from_u64(seed);
-    let values: Vec<_> = (0..terms.len() / 10).map(|_| value(&mut random)).collect();
-    write(
-        &folder.join("values"),
-        values
-            .iter()
-            .map(|value| Term::new(value).unwrap().to_binary()),
-    );
+    let mut rng = StdRng::seed_from_u64(seed);
+    let values: Vec<_> = (0..terms.len() / 10)
+        .map(|_| random_value(&mut rng))
+        .collect();
+    let encoded = values
+        .iter()
+        .map(|value| Term::new(value).unwrap().to_binary());
+    write_records(&folder.join("values"), encoded);
 
     erlang.input("go\n")?;
     let reason = erlang.gone().await;
     println!("{}", erlang.output().last().unwrap().text());
     assert_eq!(reason, Reason::Exited(0));
-    let again = read(&folder.join("values.again"));
-    assert_eq!(again.len(), values.len());
-    for (bytes, value) in again.iter().zip(values) {
+
+    let returned = read_records(&folder.join("values.again"));
+    assert_eq!(returned.len(), values.len());
+    for (bytes, value) in returned.iter().zip(values) {
         assert_eq!(Term::from_binary(bytes)?.get::<Value>()?, value);
     }
     Ok(())
 }
 
-/// Whether the text of a term is the term.
+/// Whether Erlang can parse the text of this term.
 fn is_data(term: &Term) -> bool {
     match term {
         Term::Pid(_) | Term::Port(..) | Term::Reference(_) | Term::Function(_) => false,

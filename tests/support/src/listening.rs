@@ -1,36 +1,52 @@
-//! The listening sockets of a process, as the kernel lists them.
+//! The listening TCP sockets of a process, as the kernel lists them.
 
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
 
-pub(crate) fn listeners(pid: u32) -> Vec<SocketAddr> {
-    const LISTEN: &str = "0A";
-    let files = fs::read_dir(format!("/proc/{pid}/fd")).unwrap().flatten();
-    let files: Vec<_> = files
-        .filter_map(|file| fs::read_link(file.path()).ok())
+// The columns of `/proc/net/tcp`.
+const LOCAL_ADDRESS: usize = 1;
+const STATE: usize = 3;
+const INODE: usize = 9;
+
+/// The state of a listening socket.
+const LISTEN: &str = "0A";
+
+/// The addresses at which a process listens.
+pub fn listeners(pid: u32) -> Vec<SocketAddr> {
+    let descriptors = fs::read_dir(format!("/proc/{pid}/fd")).unwrap().flatten();
+    let open_files: Vec<PathBuf> = descriptors
+        .filter_map(|descriptor| fs::read_link(descriptor.path()).ok())
         .collect();
-    let tables = ["tcp", "tcp6"]
-        .map(|table| fs::read_to_string(format!("/proc/net/{table}")).unwrap_or_default())
-        .concat();
-    let rows = tables
-        .lines()
-        .map(|line| line.split_whitespace().collect::<Vec<_>>());
-    let own = rows
-        .filter(|row| row[3] == LISTEN && files.contains(&format!("socket:[{}]", row[9]).into()));
-    let mut addresses: Vec<_> = own.map(|row| address(row[1])).collect();
+
+    let mut addresses = Vec::new();
+    for table in ["/proc/net/tcp", "/proc/net/tcp6"] {
+        for line in fs::read_to_string(table).unwrap_or_default().lines() {
+            let row: Vec<_> = line.split_whitespace().collect();
+            let socket = PathBuf::from(format!("socket:[{}]", row[INODE]));
+            if row[STATE] == LISTEN && open_files.contains(&socket) {
+                addresses.push(parse_address(row[LOCAL_ADDRESS]));
+            }
+        }
+    }
     // A table that changes while it is read can repeat a row.
     addresses.dedup();
     addresses
 }
 
-fn address(text: &str) -> SocketAddr {
+/// Parses `IP:PORT`. Both are hexadecimal, and the IP address is one or four native 32-bit words.
+fn parse_address(text: &str) -> SocketAddr {
     let (ip, port) = text.split_once(':').unwrap();
-    let word = |at| {
-        u32::from_str_radix(&ip[at..at + 8], 16)
-            .unwrap()
-            .to_ne_bytes()
+    let word = |index: usize| {
+        let digits = &ip[index * 8..][..8];
+        u32::from_str_radix(digits, 16).unwrap().to_ne_bytes()
     };
-    let bytes: Vec<u8> = (0..ip.len()).step_by(8).flat_map(word).collect();
-    let ip = <[u8; 16]>::try_from(bytes).map_or_else(|_| IpAddr::from(word(0)), IpAddr::from);
+
+    let ip = if ip.len() == 8 {
+        IpAddr::from(word(0))
+    } else {
+        let bytes = [0, 1, 2, 3].map(word).concat();
+        IpAddr::from(<[u8; 16]>::try_from(bytes).unwrap())
+    };
     SocketAddr::new(ip, u16::from_str_radix(port, 16).unwrap())
 }

@@ -11,6 +11,7 @@ use std::process::{Child, Command, Stdio};
 
 use peer::prelude::*;
 
+use crate::hosts::HostSpec;
 use crate::inherited::write_program;
 use crate::installed::{installed, skip_unavailable};
 
@@ -26,8 +27,8 @@ exec $1 -D -e -f $0/sshd_config";
 /// The users, and their login shells.
 const USERS: [(&str, &str); 2] = [("hu", "/bin/bash"), ("hd", "/bin/dash")];
 
-/// The user id and group id of the first of the [`USERS`].
-const FIRST_USER_ID: u32 = 4711;
+/// The user id and group id of the first user, `hu`.
+pub const FIRST_USER_ID: u32 = 4711;
 
 /// A running server, which is killed when this is dropped.
 pub struct Sshd {
@@ -167,22 +168,27 @@ impl Sshd {
 
     /// This server, for one of its users.
     pub fn host(&self, user: &str) -> Host {
-        let parts = self.parts(user);
-        let (destination, args) = parts.split_first().unwrap();
-        destination.parse::<Host>().unwrap().args(args)
+        self.spec(user).to_host()
+    }
+
+    /// Like [`Self::host`], for a subject.
+    pub fn spec(&self, user: &str) -> HostSpec {
+        let config = self.folder.join("ssh_config");
+        HostSpec::new(format!("ssh:{user}@sshd")).args(["-F", config.to_str().unwrap()])
     }
 
     /// The text of a `known_hosts` file that has a wrong key for this server.
-    pub fn known_hosts_of_another(&self) -> std::io::Result<String> {
+    pub fn known_hosts_with_wrong_key(&self) -> std::io::Result<String> {
         let known_hosts = fs::read_to_string(self.folder.join("known_hosts"))?;
         let wrong_key = fs::read_to_string(self.folder.join("user.pub"))?;
         let host = known_hosts.split_whitespace().next().unwrap_or_default();
         Ok(format!("{host} {wrong_key}"))
     }
 
-    /// Puts a wrapper of `ssh` first in the `PATH` of a command. The wrapper connects to the
-    /// `other` server for the host name `other`, and to this server for any other name.
-    pub fn configure<'a>(&self, other: &Self, command: &'a mut Command) -> &'a mut Command {
+    /// A placement on this server and on `other`, with a different user on each.
+    pub fn placement_with(&self, other: &Self) -> HostSpec {
+        // A placement has the same arguments for all its hosts, so a wrapper of `ssh` chooses the
+        // configuration by the name of the host.
         let folder = self.folder.join("bin");
         let real_ssh = installed("ssh", "openssh-client");
         let script = format!(
@@ -196,16 +202,7 @@ impl Sshd {
         write_program(&folder.join("ssh"), &script);
 
         let path = std::env::var("PATH").unwrap();
-        command.env("PATH", format!("{}:{path}", folder.display()))
-    }
-
-    /// The text of the [`Host`] for a user, followed by its arguments for `ssh`.
-    pub fn parts(&self, user: &str) -> Vec<String> {
-        vec![
-            format!("ssh:{user}@sshd"),
-            "-F".to_owned(),
-            self.folder.join("ssh_config").display().to_string(),
-        ]
+        HostSpec::new("ssh:hu@sshd,hd@other").env("PATH", format!("{}:{path}", folder.display()))
     }
 }
 
