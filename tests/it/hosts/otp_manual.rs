@@ -1,15 +1,15 @@
 //! The Docker example of OTP's manual page: two nodes named `lambda` form a cluster.
 
-use peer::erlang::{Atom, Erlang, Term};
+use peer::erlang::{Atom, Charlist, Erlang, Term};
 use peer::prelude::*;
 use support::installed::installed;
-use support::*;
+use support::{DEADLINE, refused, until};
 
-use crate::docker::{Image, docker};
+use super::images::{Image, containers, docker};
 
 /// Copies the Erlang of this machine with its libraries, in place of the manual's release and base
 /// image.
-const ERLANG: &str = r#"
+const COPY_ERLANG: &str = r#"
 root=$(erl -noshell -eval 'io:format("~s", [code:root_dir()]), halt().')
 mkdir -p ".$root/lib" bin
 cp -rL "$root"/erts-* "$root/releases" ".$root"
@@ -28,20 +28,13 @@ END
 chmod +x lambda
 "#;
 
-/// The containers of an image are removed with it: the example does not pass `--rm`.
-struct Containers<'a>(&'a str);
+/// Removes the containers of an image when it is dropped, because the example does not pass `--rm`.
+struct ContainerCleanup<'a>(&'a Image);
 
-impl Drop for Containers<'_> {
+impl Drop for ContainerCleanup<'_> {
     fn drop(&mut self) {
-        for id in docker(&[
-            "ps",
-            "--all",
-            "--quiet",
-            &format!("--filter=ancestor={}", self.0),
-        ])
-        .lines()
-        {
-            docker(&["rm", "--force", id]);
+        for name in containers(&format!("ancestor={}", self.0.tag)).lines() {
+            docker(&["rm", "--force", name]);
         }
     }
 }
@@ -49,55 +42,42 @@ impl Drop for Containers<'_> {
 #[peer_test(weight = 2, timetrap = "10m")]
 async fn docker_example() -> peer::Result {
     installed("erl", "erlang-base");
-    let image = Image::busybox(ERLANG, &[r#"ENTRYPOINT ["/lambda"]"#])?;
-    let name = image.name();
-    let lambda = name.trim_start_matches("docker:");
-    let _containers = Containers(lambda);
+    let image = Image::busybox(COPY_ERLANG, &[r#"ENTRYPOINT ["/lambda"]"#])?;
+    let _cleanup = ContainerCleanup(&image);
+
     let start = |host| {
         ct_peer!({
             name: "lambda",
             erlang: Erlang::new().distributed(),
-            exec: ("docker", ["run", "-h", host, "-i", lambda]),
+            exec: ("docker", ["run", "-h", host, "-i", image.tag.as_str()]),
             wait_boot: WaitBoot::For(peer::UNLIMITED),
         })
     };
-    let (peer, peer2) = (start("one").await?, start("two").await?);
-    assert_eq!([peer.node(), peer2.node()], ["lambda@one", "lambda@two"]);
+    let one = start("one").await?;
+    let two = start("two").await?;
+    assert_eq!(one.node(), "lambda@one");
+    assert_eq!(two.node(), "lambda@two");
     assert!(refused(start("two")).await.is_name_in_use());
 
     // Find the IP address of the second node, and make it known to the first one.
-    let eth0 = r#"{ok, Ips} = inet:getifaddrs(), proplists:get_value(addr, proplists:get_value("eth0", Ips))"#;
-    let ip: Term = peer2.eval(eth0).timeout(DEADLINE).await?;
-    let _: Atom = peer
-        .apply("inet_db", "set_lookup", (vec![Atom::new("file")],))
-        .timeout(DEADLINE)
-        .await?;
-    let _: Atom = peer
-        .apply(
-            "inet_db",
-            "add_host",
-            (ip, vec![b"two".map(u32::from).to_vec()]),
-        )
-        .timeout(DEADLINE)
-        .await?;
+    let address_of_eth0 = r#"{ok, Ips} = inet:getifaddrs(),
+        proplists:get_value(addr, proplists:get_value("eth0", Ips))"#;
+    let ip: Term = two.eval(address_of_eth0).timeout(DEADLINE).await?;
+    let set_lookup = one.apply("inet_db", "set_lookup", (vec![Atom::new("file")],));
+    let _: Atom = set_lookup.timeout(DEADLINE).await?;
+    let add_host = one.apply("inet_db", "add_host", (ip, [Charlist::new("two")]));
+    let _: Atom = add_host.timeout(DEADLINE).await?;
 
     // Join a cluster.
-    let node2 = Atom::new(peer2.node());
-    assert!(
-        peer.apply::<bool, _>("net_kernel", "connect_node", (node2,))
-            .timeout(DEADLINE)
-            .await?
-    );
+    let connect = one.apply("net_kernel", "connect_node", (Atom::new(two.node()),));
+    let is_connected: bool = connect.timeout(DEADLINE).await?;
+    assert!(is_connected);
     let sees_the_first = async || {
-        let nodes: Vec<Atom> = peer2
-            .apply("erlang", "nodes", ())
-            .timeout(DEADLINE)
-            .await
-            .unwrap();
-        nodes == [Atom::new("lambda@one")]
+        let nodes = two.apply::<Vec<Atom>, _>("erlang", "nodes", ());
+        nodes.timeout(DEADLINE).await.unwrap() == [Atom::new("lambda@one")]
     };
     until("the cluster", sees_the_first).await;
 
-    peer2.stop().await?;
-    Ok(peer.stop().await?)
+    two.stop().await?;
+    Ok(one.stop().await?)
 }

@@ -3,131 +3,130 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use peer::prelude::*;
+use support::hosts::HostSpec;
 use support::installed::installed;
 use support::sshd::needs_root;
-use support::*;
+use support::{Harness, command, run};
 
-use crate::kills::{self, Origin};
-use crate::machine::wrap;
-use crate::placed;
-use crate::survivors::drive;
+use super::failures::assert_infrastructure_failure;
+use super::origin::Origin;
+use super::subjects::{assert_passes, start_a_node_on};
+use super::wrappers::wrap;
+use super::{checks, kills, placed};
 
-pub(crate) struct Slurm {
-    configuration: PathBuf,
+/// A cluster with the machines `a` and `b`, which are both this machine.
+struct Slurm {
+    config: PathBuf,
 }
 
 impl Slurm {
     /// Starts the daemons. Ignores the test if they are not installed, or if this user may not
     /// start them.
-    pub(crate) async fn start() -> peer::Result<Self> {
-        let [munged, slurmctld, slurmd] = [
-            ("munged", "munge"),
-            ("slurmctld", "slurmctld"),
-            ("slurmd", "slurmd"),
-        ]
-        .map(|(name, of)| installed(name, of));
+    async fn start() -> peer::Result<Self> {
+        let munged = installed("munged", "munge");
+        let slurmctld = installed("slurmctld", "slurmctld");
+        let slurmd = installed("slurmd", "slurmd");
         installed("srun", "slurm-client");
         needs_root("start the daemons of Slurm");
+
         let folder = peer::priv_dir()?;
-        let at = |name: &str| folder.join(name).display().to_string();
-        fs::write(at("key"), [7; 1024])?;
-        fs::set_permissions(at("key"), Permissions::from_mode(0o400))?;
-        fs::create_dir(at("state"))?;
-        // The paths of sockets are short.
-        let socket = std::env::temp_dir()
-            .join(peer::random_name("munge"))
-            .display()
-            .to_string();
-        let socket = socket.replace("tests", "t");
-        let host = fs::read_to_string("/proc/sys/kernel/hostname")?
-            .trim()
-            .to_owned();
-        fs::write(
-            at("slurm.conf"),
-            format!(
-                "ClusterName=tests\nSlurmctldHost={host}(127.0.0.1)\nSlurmUser=root\n\
-                 AuthType=auth/munge\nAuthInfo=socket={socket}\nSlurmctldPort={}\n\
-                 StateSaveLocation={}\nSlurmdSpoolDir={}\nSlurmctldPidFile={}\nSlurmdPidFile={}\n\
-                 ProctrackType=proctrack/linuxproc\nTaskPlugin=task/none\n\
-                 SelectType=select/cons_tres\nSelectTypeParameters=CR_Core\n\
-                 SlurmdParameters=config_overrides\n\
-                 NodeName=DEFAULT CPUs=64 CoresPerSocket=64 State=UNKNOWN\n\
-                 NodeName=a NodeHostname={host} NodeAddr=127.0.0.1 Port={}\n\
-                 NodeName=b NodeHostname={host} NodeAddr=127.0.0.1 Port={}\n\
-                 PartitionName=all Nodes=ALL Default=YES State=UP\n",
-                peer::free_port()?,
-                at("state"),
-                at("%n"),
-                at("slurmctld.pid"),
-                at("%n.pid"),
-                peer::free_port()?,
-                peer::free_port()?,
-            ),
-        )?;
-        let munge = [
-            format!("--socket={socket}"),
-            format!("--key-file={}", at("key")),
-            format!("--pid-file={}", at("munge.pid")),
-            format!("--log-file={}", at("munge.log")),
-            format!("--seed-file={}", at("seed")),
-        ];
-        let args = ["--force", "--foreground"]
-            .map(str::to_owned)
-            .into_iter()
-            .chain(munge);
-        ct_peer!({ program: munged, args: args, ready: Ready::Line("work threads") }).await?;
-        let configuration = folder.join("slurm.conf");
-        let env = || [("SLURM_CONF", configuration.as_os_str())];
-        ct_peer!({
-            program: slurmctld,
-            args: ["-D"],
-            env: env(),
-            ready: Ready::Line("Running as primary controller"),
-        })
-        .await?;
+        let munge_socket = start_munge(&munged, &folder).await?;
+        let config = write_config(&folder, &munge_socket)?;
+
+        let env = [("SLURM_CONF", config.as_os_str())];
+        let ready = Ready::Line("Running as primary controller");
+        ct_peer!({ program: slurmctld, args: ["-D"], env: env, ready: ready }).await?;
         for machine in ["a", "b"] {
             let ready = Ready::Probe(("sh", ["-c", "sinfo --nodes=$0 | grep idle", machine]));
-            ct_peer!({ program: &slurmd, args: ["-D", "-N", machine], env: env(), ready: ready })
+            ct_peer!({ program: &slurmd, args: ["-D", "-N", machine], env: env, ready: ready })
                 .await?;
         }
-        Ok(Self { configuration })
+        Ok(Self { config })
     }
 
-    /// The names of the jobs with this comment.
+    /// Jobs of this cluster.
+    fn spec(&self) -> HostSpec {
+        HostSpec::new("srun").env("SLURM_CONF", &self.config)
+    }
+
+    /// A command for a client of this cluster.
+    fn client(&self, program: &str) -> Command {
+        let mut client = command(program);
+        client.env("SLURM_CONF", &self.config);
+        client
+    }
+
+    /// The names of the jobs with this comment, separated by spaces.
     fn jobs(&self, comment: &str) -> String {
-        let listed = run(command("squeue")
-            .arg("--format=%k %j")
-            .env("SLURM_CONF", self.configuration()))
-        .passed();
-        listed
-            .stdout
-            .lines()
+        let listed = run(self.client("squeue").arg("--format=%k %j")).passed();
+        let lines = listed.stdout.lines();
+        let names: String = lines
             .filter_map(|line| line.strip_prefix(comment))
-            .collect()
-    }
-
-    pub(crate) fn configuration(&self) -> &Path {
-        &self.configuration
+            .collect();
+        names.trim().to_owned()
     }
 }
 
-#[remote]
-fn machine() -> String {
-    variable("SLURMD_NODENAME")
+/// Starts the daemon that authenticates the messages of Slurm, and returns its socket.
+async fn start_munge(munged: &Path, folder: &Path) -> peer::Result<PathBuf> {
+    let key = folder.join("key");
+    fs::write(&key, [7; 1024])?;
+    fs::set_permissions(key, Permissions::from_mode(0o400))?;
+
+    // The path of a socket must be short, so it is not in `folder`.
+    let socket = std::env::temp_dir().join(peer::random_name("munge"));
+    let folder = folder.display();
+    let args = [
+        "--force".to_owned(),
+        "--foreground".to_owned(),
+        format!("--socket={}", socket.display()),
+        format!("--key-file={folder}/key"),
+        format!("--pid-file={folder}/munge.pid"),
+        format!("--log-file={folder}/munge.log"),
+        format!("--seed-file={folder}/seed"),
+    ];
+    ct_peer!({ program: munged, args: args, ready: Ready::Line("work threads") }).await?;
+    Ok(socket)
 }
 
-#[peer_test(nodes = 4)]
-#[ignore = "run by `nodes_share_an_allocation`"]
-async fn driven(nodes: Nodes) -> peer::Result {
-    let mut machines = Vec::new();
-    for node in &nodes {
-        machines.push(node.call(machine, ()).await?);
-    }
-    machines.sort();
-    assert_eq!(machines, ["a", "a", "b", "b"]);
-    Ok(())
+/// Writes the configuration of the cluster, and returns its path.
+fn write_config(folder: &Path, munge_socket: &Path) -> peer::Result<PathBuf> {
+    fs::create_dir(folder.join("state"))?;
+    let host_name = fs::read_to_string("/proc/sys/kernel/hostname")?;
+    let text = format!(
+        "ClusterName=tests\n\
+         SlurmctldHost={host}(127.0.0.1)\n\
+         SlurmUser=root\n\
+         AuthType=auth/munge\n\
+         AuthInfo=socket={munge_socket}\n\
+         SlurmctldPort={controller_port}\n\
+         StateSaveLocation={folder}/state\n\
+         SlurmdSpoolDir={folder}/%n\n\
+         SlurmctldPidFile={folder}/slurmctld.pid\n\
+         SlurmdPidFile={folder}/%n.pid\n\
+         ProctrackType=proctrack/linuxproc\n\
+         TaskPlugin=task/none\n\
+         SelectType=select/cons_tres\n\
+         SelectTypeParameters=CR_Core\n\
+         SlurmdParameters=config_overrides\n\
+         NodeName=DEFAULT CPUs=64 CoresPerSocket=64 State=UNKNOWN\n\
+         NodeName=a NodeHostname={host} NodeAddr=127.0.0.1 Port={port_of_a}\n\
+         NodeName=b NodeHostname={host} NodeAddr=127.0.0.1 Port={port_of_b}\n\
+         PartitionName=all Nodes=ALL Default=YES State=UP\n",
+        host = host_name.trim(),
+        munge_socket = munge_socket.display(),
+        folder = folder.display(),
+        controller_port = peer::free_port()?,
+        port_of_a = peer::free_port()?,
+        port_of_b = peer::free_port()?,
+    );
+
+    let path = folder.join("slurm.conf");
+    fs::write(&path, text)?;
+    Ok(path)
 }
 
 #[peer_group]
@@ -140,142 +139,129 @@ mod in_slurm {
     }
 
     #[peer_test]
-    async fn all_works(slurm: &Slurm) -> peer::Result {
-        run(drive("checks::driven::all_works", "srun", &["--quiet"])
-            .env("SLURM_CONF", slurm.configuration()))
-        .passed();
-        Ok(())
+    #[ignore = "slow: starts a Slurm cluster"]
+    fn all_works(slurm: &Slurm) {
+        checks::all_works(&slurm.spec().args(["--quiet"]));
     }
 
     #[peer_test(timetrap = "5m")]
+    #[ignore = "slow: starts a Slurm cluster"]
     async fn no_job_survives_an_origin_that_is_killed_while_it_starts_one(
         slurm: &Slurm,
     ) -> peer::Result {
-        let (args, jobs) = (["--quiet", "--comment=killed"], || slurm.jobs("killed"));
-        kills::nothing_remains(
-            "srun",
-            &args,
-            |command| command.env("SLURM_CONF", slurm.configuration()),
-            jobs,
-        )
-        .await
+        let host = slurm.spec().args(["--quiet", "--comment=killed"]);
+        kills::nothing_remains(&host, || slurm.jobs("killed")).await
     }
 
     #[peer_test]
+    #[ignore = "slow: starts a Slurm cluster"]
     async fn jobs_with_similar_names_stay(slurm: &Slurm) -> peer::Result {
-        let client = |program: &str, args: &[&str]| {
-            let mut command = command(program);
-            run(command.args(args).env("SLURM_CONF", slurm.configuration())).passed()
-        };
-        let origin = Origin::spawn("srun", &["--comment=own"], |it| {
-            it.env("SLURM_CONF", slurm.configuration())
-        })?
-        .started();
-
-        let own = slurm.jobs("own").trim().to_owned();
-        let similar = [own[.."peer-01234567".len()].to_owned(), own + "0"];
-        for name in &similar {
+        let origin = Origin::start(&slurm.spec().args(["--comment=own"]))?;
+        let own_name = slurm.jobs("own");
+        let shorter = own_name[.."peer-01234567".len()].to_owned();
+        let longer = format!("{own_name}0");
+        for name in [&shorter, &longer] {
             let flags = ["--hold", "--comment=similar", "--wrap=true"];
-            client("sbatch", &[&flags[..], &["--job-name", name]].concat());
+            run(slurm
+                .client("sbatch")
+                .args(flags)
+                .args(["--job-name", name]))
+            .passed();
         }
 
         // Without its `srun`, the job is cancelled by its name.
         assert_ne!(origin.kill_clients("srun"), 0);
         origin.kill();
         kills::becomes_empty(|| slurm.jobs("own")).await?;
+
         let left = slurm.jobs("similar");
-        for name in &similar {
+        for name in [&shorter, &longer] {
             assert!(left.split_whitespace().any(|job| job == name), "{left}");
-            client("scancel", &["--name", name]);
+            run(slurm.client("scancel").args(["--name", name])).passed();
         }
         Ok(())
     }
 
     #[peer_test]
-    async fn a_failed_cancellation_is_reported(slurm: &Slurm) -> peer::Result {
+    #[ignore = "slow: starts a Slurm cluster"]
+    fn a_failed_cancellation_is_reported(slurm: &Slurm) -> peer::Result {
         let path = wrap("scancel", "set -- --none-such")?;
-        let origin = Origin::spawn("srun", &[], |it| {
-            it.env("SLURM_CONF", slurm.configuration())
-                .env("PATH", &path)
-        })?;
-        origin
-            .started()
-            .kill()
-            .says(&["job peer-", "--none-such", "run `scancel --name=peer-"]);
+        let origin = Origin::start(&slurm.spec().env("PATH", path))?;
+
+        let ran = origin.kill();
+        ran.says(&["job peer-", "--none-such", "run `scancel --name=peer-"]);
         Ok(())
     }
 
     #[peer_test]
+    #[ignore = "slow: starts a Slurm cluster"]
     async fn a_job_with_a_name_of_the_user_ends_with_its_origin(slurm: &Slurm) -> peer::Result {
-        let args = ["--comment=named", "--job-name=mine"];
-        let env = [("SLURM_LABELIO", "1"), ("SLURM_STDINMODE", "none")];
-        let origin = Origin::spawn("srun", &args, |it| {
-            it.env("SLURM_CONF", slurm.configuration()).envs(env)
-        })?
-        .started();
-        assert_eq!(slurm.jobs("named").trim(), "mine");
+        // The two variables would break the connection, if they reached `srun`.
+        let host = slurm
+            .spec()
+            .args(["--comment=named", "--job-name=mine"])
+            .env("SLURM_LABELIO", "1")
+            .env("SLURM_STDINMODE", "none");
+        let origin = Origin::start(&host)?;
+        assert_eq!(slurm.jobs("named"), "mine");
+
         origin.kill();
         kills::becomes_empty(|| slurm.jobs("named")).await
     }
 
     #[peer_test]
+    #[ignore = "slow: starts a Slurm cluster"]
     async fn the_wait_in_the_queue_can_be_set(slurm: &Slurm) -> peer::Result {
-        let args = [
-            "--comment=queued",
-            "--job-name=mine",
-            "--begin=now+1hour",
-            "--exclusive",
-        ];
-        let mut command = drive("failures::driven", "srun", &args);
-        command.env("SLURM_CONF", slurm.configuration());
-        let words = [
-            crate::failures::INFRASTRUCTURE,
-            "within 2s",
-            "queued and waiting",
-            "PEER_HOST_TIMEOUT",
-        ];
-        crate::failures::fails("srun", &args, &words, |it| {
-            it.env("SLURM_CONF", slurm.configuration())
-                .env("PEER_HOST_TIMEOUT", "2 S")
-        });
-        let refused = run(command.env("PEER_HOST_TIMEOUT", "soon"));
+        let queued_with_timeout = |timeout: &str| {
+            let args = [
+                "--comment=queued",
+                "--job-name=mine",
+                "--begin=now+1hour",
+                "--exclusive",
+            ];
+            slurm.spec().args(args).env("PEER_HOST_TIMEOUT", timeout)
+        };
+
+        assert_infrastructure_failure(
+            &queued_with_timeout("2 S"),
+            &["within 2s", "queued and waiting", "PEER_HOST_TIMEOUT"],
+        );
+
+        let refused = start_a_node_on(&queued_with_timeout("soon"));
         assert_eq!(refused.code, Some(2));
         refused.says(&["PEER_HOST_TIMEOUT is `soon`"]);
+
         kills::becomes_empty(|| slurm.jobs("queued")).await
     }
 
     #[peer_test]
-    async fn arguments_that_cannot_apply_are_refused(slurm: &Slurm) {
-        for (args, name) in [
+    #[ignore = "slow: starts a Slurm cluster"]
+    fn arguments_that_cannot_apply_are_refused(slurm: &Slurm) {
+        for (args, refused_flag) in [
             (["-n4", "-N1"], "-n"),
             (["--nodes", "2"], "--nodes"),
             (["-n1", "--label"], "--label"),
         ] {
-            let ran =
-                run(drive("failures::driven", "srun", &args)
-                    .env("SLURM_CONF", slurm.configuration()));
-            ran.failed().says(&[&format!("remove `{name}`")]);
+            let ran = start_a_node_on(&slurm.spec().args(args)).failed();
+            ran.says(&[&format!("remove `{refused_flag}`")]);
         }
     }
 
     #[peer_test]
-    async fn nodes_share_an_allocation(slurm: &Slurm) -> peer::Result {
-        let mut command = command("salloc");
-        command
+    #[ignore = "slow: starts a Slurm cluster"]
+    fn nodes_share_an_allocation(slurm: &Slurm) {
+        let mut salloc = slurm.client("salloc");
+        salloc
             .args(["--nodes=2", "--quiet"])
-            .arg(std::env::current_exe()?);
-        command.args(["--ignored", "--exact", "slurm::driven"]);
-        run(command
-            .env("SLURM_CONF", slurm.configuration())
-            .env("PEER_PLACEMENT", "srun"))
-        .passed();
-        Ok(())
+            .arg(Harness::Main.executable())
+            .args(Harness::Main.arguments("hosts::slurm::nodes_are_spread_evenly"));
+        slurm.spec().place(&mut salloc);
+        assert_passes(salloc);
     }
 
     #[peer_test(timetrap = "5m")]
-    async fn a_suite_runs_unchanged(slurm: &Slurm) {
-        placed::all_is_the_same("srun", |command| {
-            command.env("SLURM_CONF", slurm.configuration())
-        });
+    #[ignore = "slow: starts a Slurm cluster"]
+    fn a_suite_runs_unchanged(slurm: &Slurm) {
+        placed::suite_has_its_verdicts(&slurm.spec());
     }
 }

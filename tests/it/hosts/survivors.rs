@@ -1,231 +1,204 @@
-//! Nothing that a node on another host has started survives, whatever ends first: the test, the
-//! origin, the connection, or a process there.
+//! Checks that nothing survives that a node on another host has started, whatever ends first: the
+//! test, the origin, the connection, or a process on the host.
 //!
-//! `HOSTS_ROUNDS=1000` runs random cells instead of the table.
+//! `HOSTS_ROUNDS=1000` runs that many random cases, instead of each case once.
 
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use peer::prelude::*;
-use rand::RngExt as _;
-use rustix::process::{Pid, Signal as Native, kill_process};
-use support::*;
+use rand::RngExt;
+use rustix::process::Signal;
+use support::hosts::{CHILDREN_SCRIPT, HostSpec, SLEEPING_CHILDREN};
+use support::sshd::FIRST_USER_ID;
+use support::{DEADLINE, Harness, children, parent, processes};
 
-/// What ends first.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum End {
-    /// The test, in order.
+use super::kills::{requested_rounds, seeded_rng};
+use super::origin::signal_if_alive;
+use super::subjects::direct_subject_on;
+
+/// How long the cleanup may take. Only the heartbeat may reveal a lost connection.
+const CLEANUP_LIMIT: Duration = Duration::from_secs(20);
+
+const CONCURRENT_CASES: usize = 4;
+
+/// What ends first. The test ends in order, and each process by SIGKILL.
+#[derive(Clone, Copy, Debug)]
+enum FirstToEnd {
     Test,
-    /// The origin, by SIGKILL. All others, too.
     Origin,
-    /// The program here that connects to the host.
+    /// The program on this machine that connects to the host.
     Launcher,
-    /// The session of the server there.
+    /// The session of the server on the host.
     Session,
     Relay,
     Keeper,
     Node,
-    /// A signal has stopped the node, and then the origin ends.
-    OriginOfStopped,
+    /// The origin, after a signal has stopped the node.
+    OriginOfStoppedNode,
 }
 
-pub(crate) const ENDS: [End; 8] = [
-    End::Test,
-    End::Origin,
-    End::Launcher,
-    End::Session,
-    End::Relay,
-    End::Keeper,
-    End::Node,
-    End::OriginOfStopped,
-];
+impl FirstToEnd {
+    const ALL: [Self; 8] = [
+        Self::Test,
+        Self::Origin,
+        Self::Launcher,
+        Self::Session,
+        Self::Relay,
+        Self::Keeper,
+        Self::Node,
+        Self::OriginOfStoppedNode,
+    ];
 
-/// Starts seven kinds of children. Each runs `sleep` with the number `$0`, so that it can be found.
-const CHILDREN: &str = r#"
-sleep $0 &
-setsid sleep $0 &
-(trap "" TERM HUP INT QUIT; exec sleep $0) &
-setsid sh -c "sleep $0 & cd /; exec sleep $0" </dev/null >/dev/null 2>&1 &
-env -i setsid sh -c "(exec sleep $0 <&- >&- 2>&-) & exit" &
-sh -c "(setsid sleep $0 &) ; exit" &
-setsid --fork sleep $0 >/dev/null
-wait"#;
-/// How many `sleep` there are then.
-const SLEEPS: usize = 8;
-
-#[remote]
-pub(crate) fn start_children(number: String) {
-    let mut shell = Command::new("sh");
-    let mut shell = shell
-        .args(["-c", CHILDREN, &number])
-        .stdin(Stdio::null())
-        .spawn()
-        .unwrap();
-    std::thread::spawn(move || shell.wait());
-}
-
-/// The processes whose command line has this word.
-fn with_word(word: &str) -> Vec<u32> {
-    let has = |pid: &u32| {
-        let line = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-        line.split(|byte| *byte == 0)
-            .any(|found| found == word.as_bytes())
-    };
-    processes().into_iter().filter(has).collect()
-}
-
-/// How long an end may take: a lost connection may be noticed by its heartbeat alone.
-const LIMIT: Duration = Duration::from_secs(20);
-/// How many cells run at once.
-const AT_ONCE: usize = 4;
-
-/// The host that the driving test describes.
-pub(crate) fn host_of_variables() -> peer::Result<Host> {
-    let args = variable("HOSTS_ARGS");
-    Ok(variable("HOSTS_HOST").parse::<Host>()?.args(args.lines()))
-}
-
-/// The command that runs an ignored test, for which [`host_of_variables`] is this host.
-pub(crate) fn drive(test: &str, host: &str, args: &[&str]) -> Command {
-    select(command(std::env::current_exe().unwrap()), test, host, args)
-}
-
-pub(crate) fn select(mut command: Command, test: &str, host: &str, args: &[&str]) -> Command {
-    command
-        .args(["--ignored", "--exact", test])
-        .env("HOSTS_HOST", host)
-        .env("HOSTS_ARGS", args.join("\n"));
-    command
-}
-
-/// The origin of a cell: starts the node, and its children.
-#[peer_test(timetrap = "5m", crashes = "ignore")]
-#[ignore = "run by the tests of survivors"]
-async fn driven() -> peer::Result {
-    let peer = ct_peer!({ on: host_of_variables()? }).await?;
-    peer.call(start_children, (variable("HOSTS_NUMBER"),))
-        .await?;
-    // Until the end of standard input. It never comes if this process is to be killed.
-    tokio::task::spawn_blocking(|| std::io::stdin().lines().for_each(drop)).await?;
-    Ok(())
-}
-
-/// Runs one cell. Returns how long the end of everything took; fails if something is left after
-/// [`LIMIT`].
-async fn run_cell(parts: &[String], end: End) -> peer::Result<Duration> {
-    // A number of seconds that no other test sleeps.
-    let number = format!(
-        "{}.{:09}",
-        100_000,
-        rand::rng().random_range(0..1_000_000_000_u32)
-    );
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--ignored", "--exact", "survivors::driven", "--nocapture"]);
-    command
-        .env("HOSTS_HOST", &parts[0])
-        .env("HOSTS_ARGS", parts[1..].join("\n"))
-        .env("HOSTS_NUMBER", &number);
-    let mut origin = command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()
-        .unwrap();
-    let sleeps = || with_word(&number);
-    let cell = async {
-        peer::eventually(DEADLINE, async || sleeps().len() >= SLEEPS).await?;
-        let begin = Instant::now();
-        end_it(end, &mut origin, &number);
-        let gone = peer::eventually(LIMIT, async || match &*sleeps() {
-            [] => Ok(()),
-            left => Err(format!("{} processes are left", left.len())),
-        });
-        gone.await.map(|()| begin.elapsed())
-    };
-    let gone = cell.await;
-    drop(origin.stdin.take());
-    let _ = origin.kill(); // Fails if it has ended.
-    origin.wait()?;
-    for left in sleeps() {
-        kill(left, Native::KILL);
-    }
-    Ok(gone.map_err(|error| format!("{end:?} on {}: {error}", parts[0]))?)
-}
-
-pub(crate) fn kill(pid: u32, signal: Native) {
-    // Fails if it has ended.
-    let _ = kill_process(Pid::from_raw(pid.try_into().unwrap()).unwrap(), signal);
-}
-
-/// Ends what ends first. The children of the node have this number.
-fn end_it(end: End, origin: &mut Child, number: &str) {
-    let child_of = |of: u32| {
-        processes()
-            .into_iter()
-            .find(|pid| parent(*pid) == Some(of))
-            .unwrap()
-    };
-    // The shell that started the children is a child of the node.
-    let numbered = with_word(number);
-    let shell = with_word(CHILDREN)
-        .into_iter()
-        .find(|pid| numbered.contains(pid))
-        .unwrap();
-    let node = parent(shell).unwrap();
-    let keeper = parent(node).unwrap();
-    let relay = parent(keeper).unwrap();
-    match end {
-        End::Test => drop(origin.stdin.take()),
-        End::Origin => kill(origin.id(), Native::KILL),
-        End::Launcher => kill(child_of(child_of(origin.id())), Native::KILL),
-        End::Session => kill(parent(relay).unwrap(), Native::KILL),
-        End::Relay => kill(relay, Native::KILL),
-        End::Keeper => kill(keeper, Native::KILL),
-        End::Node => kill(node, Native::KILL),
-        End::OriginOfStopped => {
-            kill(node, Native::STOP);
-            kill(origin.id(), Native::KILL);
-        }
-    }
-}
-
-/// Runs each of `ends` on each of the hosts or, with `HOSTS_ROUNDS`, as many random cells.
-pub(crate) async fn nothing_survives(hosts: &[Vec<String>], ends: &[End]) -> peer::Result {
-    let all: Vec<_> = hosts
-        .iter()
-        .flat_map(|host| ends.iter().map(move |end| (host, *end)))
-        .collect();
-    let mut random = crate::kills::seeded();
-    let cells = match std::env::var("HOSTS_ROUNDS") {
-        Ok(rounds) => (0..rounds.parse()?)
-            .map(|_| all[random.random_range(0..all.len())])
-            .collect(),
-        Err(_) => all,
-    };
-    // Of the same user, and nothing that a node has started.
-    let mut bystander = Command::new("sleep").arg("1000").uid(4711).spawn()?;
-    let (mut longest, mut at) = (Duration::ZERO, None);
-    for some in cells.chunks(AT_ONCE) {
-        let spawn = |(host, end): &(&Vec<String>, End)| {
-            let (host, end) = ((*host).clone(), *end);
-            (end, tokio::spawn(async move { run_cell(&host, end).await }))
-        };
-        let running: Vec<_> = some.iter().map(spawn).collect();
-        for (end, running) in running {
-            let took = running.await??;
-            if took > longest {
-                (longest, at) = (took, Some(end));
+    /// Ends it. `shell` is the child of the node that has started the other children.
+    fn end(self, origin: &mut Child, shell: u32) {
+        let node = parent(shell).unwrap();
+        let keeper = parent(node).unwrap();
+        let relay = parent(keeper).unwrap();
+        let kill = |pid| signal_if_alive(pid, Signal::KILL);
+        match self {
+            Self::Test => drop(origin.stdin.take()),
+            Self::Origin => kill(origin.id()),
+            Self::Launcher => {
+                let keeper_of_origin = children(origin.id())[0];
+                kill(children(keeper_of_origin)[0]);
+            }
+            Self::Session => kill(parent(relay).unwrap()),
+            Self::Relay => kill(relay),
+            Self::Keeper => kill(keeper),
+            Self::Node => kill(node),
+            Self::OriginOfStoppedNode => {
+                signal_if_alive(node, Signal::STOP);
+                kill(origin.id());
             }
         }
     }
-    let lives = bystander.try_wait()?.is_none();
+}
+
+#[derive(Clone)]
+struct Case {
+    host: HostSpec,
+    first_to_end: FirstToEnd,
+}
+
+impl Case {
+    /// Returns how long the cleanup took. Fails if a process is left after [`CLEANUP_LIMIT`].
+    async fn run(self) -> peer::Result<Duration> {
+        // No other test sleeps for this time, so it identifies the children of the node.
+        let seconds = format!("100000.{:09}", rand::random_range(0..1_000_000_000_u32));
+        let subject = "survivors::starts_a_node_with_children";
+        let mut origin = direct_subject_on(&Harness::Main.executable(), &self.host, subject)
+            .arg("--nocapture")
+            .env("HOSTS_SLEEP_SECONDS", &seconds)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()?;
+
+        let cleanup_time = self.time_cleanup(&mut origin, &seconds).await;
+
+        // The kill fails if the origin has ended.
+        let _ = origin.kill();
+        origin.wait()?;
+        for survivor in processes_with_argument(&seconds) {
+            signal_if_alive(survivor, Signal::KILL);
+        }
+
+        let describe = |error| format!("{:?} on {}: {error}", self.first_to_end, self.host.name());
+        Ok(cleanup_time.map_err(describe)?)
+    }
+
+    async fn time_cleanup(
+        &self,
+        origin: &mut Child,
+        seconds: &str,
+    ) -> Result<Duration, peer::Error> {
+        let have_started = async || processes_with_argument(seconds).len() >= SLEEPING_CHILDREN;
+        peer::eventually(DEADLINE, have_started).await?;
+
+        let began = Instant::now();
+        let shell = processes_with_argument(seconds)
+            .into_iter()
+            .find(|pid| has_argument(*pid, CHILDREN_SCRIPT));
+        self.first_to_end.end(origin, shell.unwrap());
+
+        let are_gone = async || match processes_with_argument(seconds).len() {
+            0 => Ok(()),
+            count => Err(format!("{count} processes are left")),
+        };
+        peer::eventually(CLEANUP_LIMIT, are_gone).await?;
+        Ok(began.elapsed())
+    }
+}
+
+fn has_argument(pid: u32, argument: &str) -> bool {
+    let command_line = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    command_line
+        .split(|byte| *byte == 0)
+        .any(|found| found == argument.as_bytes())
+}
+
+fn processes_with_argument(argument: &str) -> Vec<u32> {
+    let mut found = processes();
+    found.retain(|pid| has_argument(*pid, argument));
+    found
+}
+
+fn choose_cases(hosts: &[HostSpec]) -> Vec<Case> {
+    let mut all = Vec::new();
+    for host in hosts {
+        for first_to_end in FirstToEnd::ALL {
+            let host = host.clone();
+            all.push(Case { host, first_to_end });
+        }
+    }
+    let Some(rounds) = requested_rounds() else {
+        return all;
+    };
+
+    let mut rng = seeded_rng();
+    let mut chosen = Vec::new();
+    for _ in 0..rounds {
+        chosen.push(all[rng.random_range(0..all.len())].clone());
+    }
+    chosen
+}
+
+/// Runs the cases on these hosts, which are users of an ssh server on this machine.
+pub(super) async fn nothing_survives(hosts: &[HostSpec]) -> peer::Result {
+    let cases = choose_cases(hosts);
+    // This process has the user of a node, but no node has started it.
+    let mut bystander = Command::new("sleep")
+        .arg("1000")
+        .uid(FIRST_USER_ID)
+        .spawn()?;
+
+    let mut cleanup_times = Vec::new();
+    for batch in cases.chunks(CONCURRENT_CASES) {
+        let mut tasks = Vec::new();
+        for case in batch {
+            tasks.push(tokio::spawn(case.clone().run()));
+        }
+        for task in tasks {
+            cleanup_times.push(task.await??);
+        }
+    }
+
+    let is_bystander_alive = bystander.try_wait()?.is_none();
     bystander.kill()?;
     bystander.wait()?;
-    assert!(lives, "a process that belongs to no node was ended");
-    peer::comment(format!(
-        "{} cells; the longest end took {longest:.2?}: {at:?}",
-        cells.len()
-    ));
+    assert!(is_bystander_alive, "a process of no node was ended");
+
+    let slowest = cases
+        .iter()
+        .zip(cleanup_times)
+        .max_by_key(|(_, time)| *time);
+    if let Some((case, time)) = slowest {
+        peer::comment(format!(
+            "{} cases; the longest cleanup took {time:.2?}: {:?}",
+            cases.len(),
+            case.first_to_end
+        ));
+    }
     Ok(())
 }
