@@ -90,8 +90,8 @@ fn a_second_interrupt_kills_the_tests_of_nextest() {
 
 #[peer_test]
 fn under_nextest_an_interrupted_campaign_leaves_its_summary() {
-    for suite in ["suite_network", "suite_network_stock"] {
-        an_interrupt_leaves_the_summary(nextest(&["--run-ignored=all"], &[suite]));
+    for suite in ["under_main", "under_libtest"] {
+        an_interrupt_leaves_the_summary(nextest(&[], &[suite]));
     }
 }
 

@@ -1,6 +1,4 @@
-//! Groups, hooks, order, rounds and slots, and what a run prints.
-
-mod macros;
+//! The macros, groups, hooks, order, rounds and slots, and what a run prints.
 //!
 //! Most of these tests run a suite of `tests/fixtures/suites` as a user does, and check its output.
 //! Some compare it with a file in `golden/`. `UPDATE_GOLDEN=1 cargo test --test it harness::`
@@ -25,6 +23,7 @@ mod hangs;
 mod interrupts;
 mod labels;
 mod live_output;
+mod macros;
 mod options;
 mod panics;
 mod ranks;

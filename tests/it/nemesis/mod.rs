@@ -1,12 +1,10 @@
-//! Random faults, schedules and campaigns.
-
-mod clocks;
-mod disks;
 //! The nemesis: random faults, schedules and campaigns. `examples/raft` tests it on planted bugs.
 
 mod campaigns;
+mod clocks;
 mod custom_faults;
 mod damaged_files;
+mod disks;
 pub(crate) mod failed_run;
 mod faults;
 mod mistakes;

@@ -1,7 +1,3 @@
-//! The cause in a report, its evidence, and bundles.
-
-mod catalogue;
-mod causes;
 //! The report of a failure: its cause, its evidence, its wording, and its bundle.
 //!
 //! Only `wording` pins the sentences of a report, with the files in `golden/`.
@@ -9,14 +5,16 @@ mod causes;
 //! the difference.
 
 mod bundles;
+mod catalogue;
+mod causes;
 mod crash_dumps;
 mod evidence;
+mod facts;
 mod lanes;
+mod logged;
+mod memory;
 mod pages;
 mod rerun;
 mod secrets;
-mod wording;
-mod facts;
-mod logged;
-mod memory;
 mod tutorial;
+mod wording;
