@@ -23,8 +23,8 @@ fn a_relay_removes_only_the_directories_of_dead_relays() {
     ));
 }
 
-/// A script that is appended to the common part of the guards. Its client ends, and a process that is no child of the
-/// guard gets the client's pid.
+/// A script that is appended to the common part of the guards. Its client ends, and a process that
+/// is no child of the guard gets the client's pid.
 const REUSED_PID: &str = r#"
 sleep 1000 &
 is_attached && echo "the client is attached"

@@ -79,24 +79,35 @@ async fn a_restart_and_a_new_start_keep_the_data_on_a_host() -> peer::Result {
     Ok(())
 }
 
-#[peer_test(timetrap = "5m")]
-async fn a_restart_with_other_options_keeps_the_container() -> peer::Result {
-    let image = Image::empty()?;
-    check_restarts(image.offline_host(), &Folder::new()).await?;
-    Ok(())
-}
+#[peer_group]
+mod in_docker {
+    use super::*;
 
-#[peer_test(timetrap = "5m")]
-async fn containers_with_different_host_names_have_nodes_of_the_same_name() -> peer::Result {
-    let image = Image::empty()?;
-    let start = |host_name| {
-        let host = image.offline_host().args(["--hostname", host_name]);
-        ct_peer!({ name: "lambda", on: host })
-    };
+    /// A hook creates the image, because it must outlive the containers.
+    #[init_per_group]
+    async fn init_per_group() -> peer::Result<Image> {
+        Image::empty()
+    }
 
-    let (first, second) = tokio::try_join!(start("first"), start("second"))?;
-    assert_eq!(first.node(), "lambda@first");
-    assert_eq!(second.node(), "lambda@second");
-    assert!(refused(start("second")).await.is_name_in_use());
-    Ok(())
+    #[peer_test(timetrap = "5m")]
+    async fn a_restart_with_other_options_keeps_the_container(image: &Image) -> peer::Result {
+        check_restarts(image.offline_host(), &Folder::new()).await?;
+        Ok(())
+    }
+
+    #[peer_test(timetrap = "5m")]
+    async fn containers_with_different_host_names_have_nodes_of_the_same_name(
+        image: &Image,
+    ) -> peer::Result {
+        let start = |host_name| {
+            let host = image.offline_host().args(["--hostname", host_name]);
+            ct_peer!({ name: "lambda", on: host })
+        };
+
+        let (first, second) = tokio::try_join!(start("first"), start("second"))?;
+        assert_eq!(first.node(), "lambda@first");
+        assert_eq!(second.node(), "lambda@second");
+        assert!(refused(start("second")).await.is_name_in_use());
+        Ok(())
+    }
 }
