@@ -5,7 +5,7 @@ use crate::code_blocks::{CodeBlock, rust_blocks};
 use crate::source::{Source, Violations, files, rust_in};
 
 const MACRO_PAGES: &str = "peer-macros/src/docs/";
-/// The example that fails on purpose. `tests/programs/tutorial.rs` runs it.
+/// The example that fails on purpose. `tests/it/reports/tutorial.rs` runs it.
 const FAILING_EXAMPLE: &str = "replicas";
 const COPY_IT: &str = "take it from one, as it is there";
 

@@ -41,12 +41,6 @@ function repeats() {
   return { folded, unfolded: shown().length, drawn: all("svg .warning").length > 0 };
 }
 
-const service = () => ({
-  lanes: lanes().lanes,
-  warnings: texts("#lines .warning span:last-child"),
-  rows: all("#files > table tr, #files > details").length,
-});
-
 const index = () => ({
   totals: texts(".badge"),
   facts: texts("p")[0],
@@ -56,4 +50,4 @@ const index = () => ({
   details: texts("#results pre:not(:empty)"),
 });
 
-Object.assign(globalThis, { bundle, lanes, repeats, service, index });
+Object.assign(globalThis, { bundle, lanes, repeats, index });

@@ -1,4 +1,4 @@
-//! The whole diagnosis for failures with competing evidence. `tests/catalogue` and
+//! The whole diagnosis for failures with competing evidence. `tests/it/reports/catalogue` and
 //! `tests/consumers/servers` check that each piece of this evidence is collected from real
 //! processes.
 
