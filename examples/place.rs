@@ -2,7 +2,7 @@
 //! directory of its own.
 //!
 //! Run it with `cargo run --example place`. With `PEER_KEEP_DIRS=1` the directory remains
-//! afterwards. `tests/it/place` has tests that do the same, and more.
+//! afterwards. `tests/it/nodes/resources` has tests that do the same, and more.
 #![expect(clippy::print_stdout, reason = "an example is read on a terminal")]
 
 use std::fs::{self, OpenOptions};
