@@ -43,7 +43,8 @@ async fn idle() -> peer::Result {
         .build()
         .new_agent();
     for _ in 0..5 {
-        let (program, port) = (env!("CARGO_BIN_EXE_webshop"), peer::free_port()?);
+        let program = env!("CARGO_BIN_EXE_webshop");
+        let port = peer::free_port()?;
         ct_peer!({
             program: program,
             args: [port],
@@ -66,10 +67,8 @@ async fn idle() -> peer::Result {
 fn log() {
     let mut output = std::io::BufWriter::new(std::io::stdout());
     for at in 0..env::var("LINES").unwrap().parse::<u64>().unwrap() {
-        let (id, name) = (
-            at.wrapping_mul(0x9e37_79b9_7f4a_7c15),
-            ["ann", "bo", "cy", "di", "ed"][at as usize % 5],
-        );
+        let id = at.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let name = ["ann", "bo", "cy", "di", "ed"][at as usize % 5];
         let (level, text) = if at % 7 == 0 {
             ("WARN", "a slow request of")
         } else {
@@ -104,8 +103,9 @@ mod harness {
     /// Runs the test, and prints what this process has used.
     pub fn run() {
         let _ = main(); // The output has the verdict.
-        let [status, stat] = ["status", "stat"]
-            .map(|name| super::fs::read_to_string(format!("/proc/self/{name}")).unwrap());
+        let status = super::fs::read_to_string("/proc/self/status").unwrap();
+        let stat = super::fs::read_to_string("/proc/self/stat").unwrap();
+        // The fields `utime` and `stime`, in hundredths of a second.
         let ticks: f64 = stat
             .split(' ')
             .skip(13)
@@ -131,53 +131,49 @@ fn main() {
     let wanted = env::args()
         .skip(1)
         .find(|argument| !argument.starts_with('-'));
-    let logs = [
-        ("logs", "100", "a slow request"),
-        ("logs", "1000000", "a slow request"),
-    ];
     for (test, lines, expected) in [
         ("idle", "", "1 passed"),
         ("plain", "", "left: 2"),
         ("large", "", "has a deadlock"),
-    ]
-    .into_iter()
-    .chain(logs)
-    {
-        if wanted.as_ref().is_some_and(|wanted| wanted != test) {
-            continue;
+        ("logs", "100", "a slow request"),
+        ("logs", "1000000", "a slow request"),
+    ] {
+        if wanted.as_ref().is_none_or(|wanted| wanted == test) {
+            measure(test, lines, expected);
         }
-        let mut command = process::Command::new(env::current_exe().unwrap());
-        let output = command
-            .args(["--exact", test])
-            .env("RUST_BACKTRACE", "0")
-            .env("LINES", lines)
-            .output()
-            .unwrap();
-        let text = String::from_utf8_lossy(&output.stdout);
-        assert!(
-            text.contains(expected) && !text.contains("cut short"),
-            "{text}"
-        );
-        let value = |name| {
-            text.split_once(name)
-                .unwrap()
-                .1
-                .split_whitespace()
-                .next()
-                .unwrap()
-                .parse::<f64>()
-                .unwrap()
-        };
-        let (cpu, peak) = (value("cpu:"), value("VmHWM:") / 1024.0);
-        let took = text
-            .contains("failure:")
-            .then(|| value("reported:") - value("failure:"));
-        let took = took
-            .map(|took| format!("{took:.2} s from the failure to the report, "))
-            .unwrap_or_default();
-        println!(
-            "{}: {took}{cpu:.2} s of CPU, at most {peak:.0} MiB",
-            [lines, test].join(" ").trim()
-        );
     }
+}
+
+/// Runs a test in a process of its own, and prints what it has cost. Its output must have the text
+/// `expected`.
+fn measure(test: &str, lines: &str, expected: &str) {
+    let output = process::Command::new(env::current_exe().unwrap())
+        .args(["--exact", test])
+        .env("RUST_BACKTRACE", "0")
+        .env("LINES", lines)
+        .output()
+        .unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(text.contains(expected), "{text}");
+    assert!(!text.contains("cut short"), "{text}");
+
+    let cpu = number_after("cpu:", &text);
+    let peak = number_after("VmHWM:", &text) / 1024.0;
+    let delay = if text.contains("failure:") {
+        let seconds = number_after("reported:", &text) - number_after("failure:", &text);
+        format!("{seconds:.2} s from the failure to the report, ")
+    } else {
+        String::new()
+    };
+    let name = format!("{lines} {test}");
+    println!(
+        "{}: {delay}{cpu:.2} s of CPU, at most {peak:.0} MiB",
+        name.trim()
+    );
+}
+
+fn number_after(label: &str, text: &str) -> f64 {
+    let (_, rest) = text.split_once(label).unwrap();
+    let number = rest.split_whitespace().next().unwrap();
+    number.parse().unwrap()
 }

@@ -5,8 +5,10 @@ use peer::prelude::*;
 use peer_base::diag::hang::WaitKind;
 
 use crate::clients::{IMPATIENT, PATIENT, Server};
-use crate::report::{Head, Report, waits};
+use crate::report::{Head, Report, wait_phrase};
 
+/// Each row has a bug, which is also the mark of its line, the server and the request that meet it,
+/// the kind of the first finding, and perhaps a text that this finding must have.
 macro_rules! bugs {
     ($($bug:ident: $server:ident $operation:literal => $head:ident $(, $part:expr)?;)*) => {$(
         mod $bug {
@@ -23,8 +25,8 @@ macro_rules! bugs {
             #[test]
             fn is_found() {
                 let report = Report::of(module_path!());
-                report.begins_with(Head::$head, stringify!($bug));
-                $(report.names($part);)?
+                report.assert_begins_with(Head::$head, stringify!($bug));
+                $(report.assert_finding_names($part);)?
             }
         }
     )*};
@@ -32,12 +34,12 @@ macro_rules! bugs {
 
 bugs! {
     lock_order: Shop "order" => Deadlock;
-    full_channel: Shop "newsletter" => Request, waits(WaitKind::FullChannel);
+    full_channel: Shop "newsletter" => Request, wait_phrase(WaitKind::FullChannel);
     forgotten_notify: Shop "reserve" => Request, "`Notified`";
     busy_loop: Shop "pages" => Spin;
     logged_panic: Shop "price" => Event, "attempt to divide by zero";
     read_then_write: Queue "reload" => Deadlock;
-    leaked_permit: Queue "query" => Request, waits(WaitKind::Permit);
+    leaked_permit: Queue "query" => Request, wait_phrase(WaitKind::Permit);
     actor_asks_itself: Queue "schedule" => Deadlock;
     panic_in_std: Queue "lease" => Event, "overflow when adding duration";
     blocking_call: Queue "export" => BlockedRuntime;

@@ -17,10 +17,10 @@ async fn run() -> peer::Result {
     Ok(tokio::time::timeout(Duration::from_millis(300), std::future::pending()).await?)
 }
 
-/// Builds the example with these flags. The result runs one of its cases.
-fn built(flags: &str) -> impl Fn(&str, &str) -> Report {
-    let mut cargo = Command::new(env!("CARGO"));
-    let output = cargo
+/// Builds the example with these flags. The result takes the name of a case and the value of
+/// `RUST_BACKTRACE`, and runs that case.
+fn build_bank(flags: &str) -> impl Fn(&str, &str) -> Report {
+    let output = Command::new(env!("CARGO"))
         .args(["rustc", "--locked", "--example", "bank", "--"])
         .args(flags.split_whitespace())
         .output()
@@ -45,8 +45,8 @@ fn built(flags: &str) -> impl Fn(&str, &str) -> Report {
 }
 
 #[track_caller]
-fn has_cycle(report: &Report, members: usize, kind: &str, mark: &str) {
-    report.begins_with(Head::Deadlock, mark);
+fn assert_cycle(report: &Report, members: usize, kind: &str, mark: &str) {
+    report.assert_begins_with(Head::Deadlock, mark);
     assert_eq!(report.sites().len(), members);
     assert_eq!(report.stack(1, mark)["kind"], kind);
 }
@@ -63,27 +63,30 @@ fn reports_hold_in_other_builds() {
             "=/bank"
         ),
     ] {
-        has_cycle(&built(flags)("tasks", "0"), 2, "task", "transfer");
+        let run_case = build_bank(flags);
+        assert_cycle(&run_case("tasks", "0"), 2, "task", "transfer");
     }
 
-    let report = built("-Cdebuginfo=line-tables-only");
-    has_cycle(&report("threads", "0"), 2, "thread", "book");
+    let run_case = build_bank("-Cdebuginfo=line-tables-only");
+    assert_cycle(&run_case("threads", "0"), 2, "thread", "book");
     // Only the hint about missing tasks names this setting.
-    report("tasks", "0").says("`split-debuginfo");
+    run_case("tasks", "0").assert_says("`split-debuginfo");
 
-    let names = built("-Cstrip=debuginfo")("threads", "0");
-    assert_eq!(names.head(), Head::Deadlock);
-    ["`bank::book`", "`Mutex::lock`"]
-        .into_iter()
-        .for_each(|function| names.names(function));
-    names.says("source lines are missing");
-    built("-Cstrip=symbols")("threads", "0").says("`strip = false`");
+    let run_case = build_bank("-Cstrip=debuginfo");
+    let without_lines = run_case("threads", "0");
+    assert_eq!(without_lines.head(), Head::Deadlock);
+    without_lines.assert_finding_names("`bank::book`");
+    without_lines.assert_finding_names("`Mutex::lock`");
+    without_lines.assert_says("source lines are missing");
 
-    let report = built("");
-    has_cycle(&report("main", "0"), 1, "task", "journal");
-    report("many", "0").says("the list of tasks is cut short");
-    let panicked = report("panic", "1");
-    panicked.begins_with(Head::Event, "overflow");
-    panicked.names("overflow when adding duration");
-    report("panic", "0").names("RUST_BACKTRACE");
+    let run_case = build_bank("-Cstrip=symbols");
+    run_case("threads", "0").assert_says("`strip = false`");
+
+    let run_case = build_bank("");
+    assert_cycle(&run_case("main", "0"), 1, "task", "journal");
+    run_case("many", "0").assert_says("the list of tasks is cut short");
+    let panicked = run_case("panic", "1");
+    panicked.assert_begins_with(Head::Event, "overflow");
+    panicked.assert_finding_names("overflow when adding duration");
+    run_case("panic", "0").assert_finding_names("RUST_BACKTRACE");
 }

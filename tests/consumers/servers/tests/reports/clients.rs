@@ -22,16 +22,19 @@ pub enum Server {
 impl Server {
     /// Starts three nodes. Returns the port of the second one, which has the bug.
     pub async fn start(self, bug: &str) -> peer::Result<u16> {
-        Ok(self.start_both(bug).await?[1])
+        let [_healthy, port] = self.start_both(bug).await?;
+        Ok(port)
     }
 
     /// Like [`start`](Self::start), with the port of a healthy node first.
     pub async fn start_both(self, bug: &str) -> peer::Result<[u16; 2]> {
+        // Three ports for clients, and then three on which the nodes reach each other.
         let ports = (0..6)
             .map(|_| peer::free_port())
             .collect::<Result<Vec<_>, _>>()?;
         for (id, &port) in ports[..3].iter().enumerate() {
-            let (env, ready) = ([("BUG", if id == 1 { bug } else { "" })], Ready::Tcp(port));
+            let env = [("BUG", if id == 1 { bug } else { "" })];
+            let ready = Ready::Tcp(port);
             let args =
                 [port, id as u16, ports[3], ports[4], ports[5]].map(|number| number.to_string());
             match self {
@@ -64,19 +67,24 @@ impl Server {
             };
         }
         if let Self::Store = self {
-            self.request(ports[1], "form", PATIENT).await?;
-            let write = async || {
-                for port in &ports[..3] {
-                    if self.request(*port, "write", PATIENT).await.is_ok() {
-                        return Ok(());
-                    }
-                }
-                Err("no leader")
-            };
-            peer::eventually(PATIENT, write).await?;
-            self.request(ports[0], "confirm", PATIENT).await?;
+            self.form_cluster(&ports[..3]).await?;
         }
         Ok([ports[0], ports[1]])
+    }
+
+    /// Joins the nodes of the store, and waits until one of them accepts a write.
+    async fn form_cluster(self, ports: &[u16]) -> peer::Result {
+        self.request(ports[1], "form", PATIENT).await?;
+        let write = async || {
+            for port in ports {
+                if self.request(*port, "write", PATIENT).await.is_ok() {
+                    return Ok(());
+                }
+            }
+            Err("no leader")
+        };
+        peer::eventually(PATIENT, write).await?;
+        self.request(ports[0], "confirm", PATIENT).await
     }
 
     pub async fn request(self, port: u16, operation: &str, limit: Duration) -> peer::Result {

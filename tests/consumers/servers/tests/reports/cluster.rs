@@ -1,12 +1,14 @@
 //! Three nodes that all run the same code, and call each other. All have long polls and slow
 //! background work.
 
+use std::io::Write;
+
 use peer::prelude::*;
 use peer_base::diag::hang::{PartyActivity, WaitKind};
 use servers::DEPOT_PORTS;
 
 use crate::clients::{IMPATIENT, PATIENT, Server};
-use crate::report::{Head, Report, case, waits};
+use crate::report::{Head, Report, case, wait_phrase};
 
 /// The protocols, in the order of the ports of a node.
 const HTTP: usize = 0;
@@ -14,7 +16,10 @@ const GRPC: usize = 1;
 const LINES: usize = 2;
 const THREADS: usize = 3;
 
-struct Depot(Vec<u16>);
+struct Depot {
+    /// The ports of all nodes, [`DEPOT_PORTS`] for each.
+    ports: Vec<u16>,
+}
 
 impl Depot {
     async fn start(bug: &str) -> peer::Result<Self> {
@@ -22,18 +27,13 @@ impl Depot {
             .map(|_| peer::free_port())
             .collect::<Result<Vec<_>, _>>()?;
         for node in 0..3 {
-            let args: Vec<_> = [&[node as u16], &ports[..]]
-                .concat()
-                .iter()
-                .map(u16::to_string)
-                .collect();
-            let (program, ready) = (
-                env!("CARGO_BIN_EXE_depot"),
-                Ready::Tcp(ports[node * DEPOT_PORTS]),
-            );
+            let mut args = vec![node.to_string()];
+            args.extend(ports.iter().map(u16::to_string));
+            let program = env!("CARGO_BIN_EXE_depot");
+            let ready = Ready::Tcp(ports[node * DEPOT_PORTS]);
             ct_peer!({ program: program, args: args, env: [("BUG", bug)], ready: ready }).await?;
         }
-        Ok(Self(ports))
+        Ok(Self { ports })
     }
 
     async fn ask(
@@ -45,17 +45,16 @@ impl Depot {
     ) -> peer::Result {
         let client = [Server::Shop, Server::Queue, Server::Store, Server::Store][protocol];
         client
-            .request(self.0[node * DEPOT_PORTS + protocol], request, limit)
+            .request(self.ports[node * DEPOT_PORTS + protocol], request, limit)
             .await
     }
 
     /// Sends a request, and leaves it open as long as the result lives.
     fn open(&self, node: usize, request: &str) -> std::io::Result<std::net::TcpStream> {
-        let mut client = std::net::TcpStream::connect(("127.0.0.1", self.0[node * DEPOT_PORTS]))?;
-        std::io::Write::write_all(
-            &mut client,
-            format!("GET /{request} HTTP/1.1\r\nhost: depot\r\n\r\n").as_bytes(),
-        )?;
+        let mut client =
+            std::net::TcpStream::connect(("127.0.0.1", self.ports[node * DEPOT_PORTS]))?;
+        let message = format!("GET /{request} HTTP/1.1\r\nhost: depot\r\n\r\n");
+        client.write_all(message.as_bytes())?;
         Ok(client)
     }
 }
@@ -69,14 +68,21 @@ async fn hangs(bug: &str, protocol: usize, request: &str) -> peer::Result {
     depot.ask(1, protocol, request, IMPATIENT).await
 }
 
+/// Deadlocks across several nodes. Each row has the protocol, the request, the number of nodes, the
+/// mark of the line that asks the next node, and that of the line that takes the lock.
 macro_rules! rings {
     ($($name:ident: $protocol:ident $route:literal => $nodes:literal, $asks:literal, $takes:literal;)*) => {$(
         case!($name, hangs("holds_ledger", $protocol, $route), |report: Report| {
-            report.begins_with(Head::Deadlock, $takes);
-            let members: Vec<&str> = report.sites().iter().map(|[node, _]| *node).collect();
+            report.assert_begins_with(Head::Deadlock, $takes);
+
+            let members: Vec<&str> = report.sites().iter().map(|site| site.node).collect();
             assert_eq!(members.len(), $nodes + 1);
-            assert!((0..$nodes).all(|node| members.contains(&report.node(node))));
-            assert_eq!(report.finding().lines().filter(|line| Report::has_line(line, $asks)).count(), $nodes);
+            for node in 0..$nodes {
+                assert!(members.contains(&report.node(node)), "node {node} is no member");
+            }
+
+            let requests = report.finding().lines().filter(|line| Report::has_line(line, $asks));
+            assert_eq!(requests.count(), $nodes);
         });
     )*};
 }
@@ -105,30 +111,27 @@ case!(
     a_wait_is_followed_to_another_node,
     hangs("", HTTP, "forward-0"),
     |report: Report| {
-        assert_eq!(
-            (report.head(), report.sites().last().unwrap()[0]),
-            (Head::Request, report.node(1))
-        );
+        assert_eq!(report.head(), Head::Request);
+        assert_eq!(report.sites().last().unwrap().node, report.node(1));
         assert!(report.has_site(0, "long_poll"));
-        report.names("wait_for");
+        report.assert_finding_names("wait_for");
     }
 );
 
 /// Asserts that the task at the marked line is in no cycle: another finding would show that line
 /// again.
-fn only_waits(report: &Report, kind: WaitKind, mark: &str) {
-    report.follows(waits(kind), mark);
-    assert!(
-        !Report::has_line(&report.first_block()[report.finding().len()..], mark)
-            && !report.comments_on(mark)
-    );
+fn assert_only_waits(report: &Report, kind: WaitKind, mark: &str) {
+    report.assert_follows_request(wait_phrase(kind), mark);
+    let other_findings = &report.first_block()[report.finding().len()..];
+    assert!(!Report::has_line(other_findings, mark));
+    assert!(!report.comments_on(mark));
 }
 
 case!(
     a_dropped_guard_holds_nothing,
     hangs("", LINES, "audit"),
     |report: Report| {
-        only_waits(&report, WaitKind::Lock, "audits_again");
+        assert_only_waits(&report, WaitKind::Lock, "audits_again");
     }
 );
 
@@ -136,11 +139,9 @@ case!(
     actors_ask_each_other,
     hangs("", LINES, "reserve-01"),
     |report: Report| {
-        report.begins_with(Head::Deadlock, "asks_clerk");
-        assert!(
-            report.has_site(0, "asks_clerk")
-                && Report::has_line(report.finding(), "clerk_asks_next")
-        );
+        report.assert_begins_with(Head::Deadlock, "asks_clerk");
+        assert!(report.has_site(0, "asks_clerk"));
+        assert!(Report::has_line(report.finding(), "clerk_asks_next"));
     }
 );
 
@@ -148,7 +149,7 @@ case!(
     a_receiver_that_was_moved_has_no_messages,
     hangs("", LINES, "index"),
     |report: Report| {
-        only_waits(&report, WaitKind::Reply, "asks_pool");
+        assert_only_waits(&report, WaitKind::Reply, "asks_pool");
     }
 );
 
@@ -161,10 +162,8 @@ case!(
     a_subscription_is_no_path_of_eventually,
     polls_beside_a_subscription(),
     |report: Report| {
-        assert!(
-            matches!(report.head(), Head::Unknown | Head::Nothing)
-                && report.comments_on("long_poll")
-        );
+        assert!(matches!(report.head(), Head::Unknown | Head::Nothing));
+        assert!(report.comments_on("long_poll"));
     }
 );
 
@@ -178,13 +177,10 @@ case!(
     a_pool_deadlocks_after_some_work,
     three_reports(),
     |report: Report| {
-        report.begins_with(Head::Deadlock, "second_permit");
-        report.names(waits(WaitKind::Permit));
-        assert_eq!(
-            (report.sites().len(), report.durations()),
-            (1, 1),
-            "one member, and the age of the cycle"
-        );
+        report.assert_begins_with(Head::Deadlock, "second_permit");
+        report.assert_finding_names(wait_phrase(WaitKind::Permit));
+        assert_eq!(report.sites().len(), 1, "the cycle has one member");
+        assert_eq!(report.duration_count(), 1, "the age of the cycle");
     }
 );
 
@@ -192,8 +188,9 @@ case!(
     a_second_read_waits_for_the_first,
     hangs("", THREADS, "lookup-"),
     |report: Report| {
-        report.begins_with(Head::Deadlock, "second_read");
-        assert!(report.sites().len() == 1 && report.has_site(1, "second_read"));
+        report.assert_begins_with(Head::Deadlock, "second_read");
+        assert_eq!(report.sites().len(), 1);
+        assert!(report.has_site(1, "second_read"));
         assert_eq!(report.stack(1, "second_read")["kind"], "thread");
         for waiter in ["queued_writer", "metrics"] {
             assert!(Report::has_line(report.finding(), waiter), "{waiter}");
@@ -206,7 +203,7 @@ case!(
     hangs("", THREADS, "flush-"),
     |report: Report| {
         for member in ["hands_over", "joins_flusher"] {
-            report.begins_with(Head::Deadlock, member);
+            report.assert_begins_with(Head::Deadlock, member);
             assert_eq!(report.stack(1, member)["kind"], "thread");
         }
     }
@@ -222,12 +219,13 @@ case!(
     slow_work_is_no_cause,
     time_out_beside_slow_work(),
     |report: Report| {
-        assert!(report.head() == Head::Unknown && !report.suspects(PartyActivity::Spins));
+        assert_eq!(report.head(), Head::Unknown);
+        assert!(!report.suspects(PartyActivity::Spins));
         assert!(Report::has_line(report.first_block(), "producer"));
         for node in 0..3 {
             assert_eq!(
                 report.stack(node, "producer")["evidence"][0],
-                waits(WaitKind::FullChannel)
+                wait_phrase(WaitKind::FullChannel)
             );
         }
     }
@@ -244,7 +242,7 @@ case!(
     a_yielding_spin_is_found_in_any_failure,
     does_not_catch_up("follower_spins", "catch_up"),
     |report: Report| {
-        report.begins_with(Head::Spin, "follower_spins");
+        report.assert_begins_with(Head::Spin, "follower_spins");
     }
 );
 

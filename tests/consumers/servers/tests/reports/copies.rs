@@ -11,7 +11,7 @@ use servers::queue_client::QueueClient;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::clients::{IMPATIENT, Server};
-use crate::report::{Report, waits};
+use crate::report::{Report, wait_phrase};
 
 /// The heap of each server in MiB, unless the variable `HEAP` is set.
 const HEAP: u64 = 56;
@@ -19,7 +19,7 @@ const HEAP: u64 = 56;
 /// How long a test stays idle, in milliseconds. No event says that nothing is copied.
 const IDLE: u64 = 2000;
 
-/// A busy machine has delayed an answer for so long that a copy may be right.
+/// A run prints this if a busy machine has delayed an answer for so long that a copy may be right.
 const LATE: &str = "an answer came late";
 
 /// How long a client waits for an answer. The heaps must be copied twice in this time, also on a
@@ -33,13 +33,13 @@ fn patience() -> Duration {
 }
 
 async fn start(server: Server, bug: &str) -> peer::Result<u16> {
-    let (port, heap) = (
-        peer::free_port()?,
-        std::env::var("HEAP").unwrap_or_else(|_| HEAP.to_string()),
-    );
+    let port = peer::free_port()?;
+    let heap = std::env::var("HEAP").unwrap_or_else(|_| HEAP.to_string());
     let trace = std::env::var("TRACE_OF_PEERS").ok();
     let mut env = vec![("BUG", bug), ("HEAP", &heap)];
-    env.extend(trace.as_deref().map(|value| ("PEER_TRACE", value)));
+    if let Some(value) = &trace {
+        env.push(("PEER_TRACE", value.as_str()));
+    }
     let program = if let Server::Shop = server {
         env!("CARGO_BIN_EXE_webshop")
     } else {
@@ -69,12 +69,11 @@ impl Client {
             return Ok(Self::Http1(config.new_agent(), port));
         }
         let endpoint = Endpoint::new(format!("http://127.0.0.1:{port}"))?.timeout(patience());
-        Ok(Self::Http2(QueueClient::new(
-            endpoint
-                .http2_keep_alive_interval(Duration::from_millis(500))
-                .connect()
-                .await?,
-        )))
+        let channel = endpoint
+            .http2_keep_alive_interval(Duration::from_millis(500))
+            .connect()
+            .await?;
+        Ok(Self::Http2(QueueClient::new(channel)))
     }
 
     async fn request(&mut self, operation: &str) -> peer::Result {
@@ -86,7 +85,9 @@ impl Client {
                     .body_mut()
                     .read_to_string()?;
             }
-            Self::Http2(client) => drop(client.run(operation.to_owned()).await?),
+            Self::Http2(client) => {
+                client.run(operation.to_owned()).await?;
+            }
         }
         Ok(())
     }
@@ -113,21 +114,14 @@ async fn idle() -> peer::Result {
 
 /// The peak memory of this process in MiB.
 fn own_peak() -> u64 {
-    number_after(
-        "VmHWM:",
-        &std::fs::read_to_string("/proc/self/status").unwrap(),
-    ) >> 10
+    let status = std::fs::read_to_string("/proc/self/status").unwrap();
+    number_after("VmHWM:", &status) / 1024
 }
 
 fn number_after(label: &str, text: &str) -> u64 {
-    text.split_once(label)
-        .unwrap()
-        .1
-        .split_whitespace()
-        .next()
-        .unwrap()
-        .parse()
-        .unwrap()
+    let (_, rest) = text.split_once(label).unwrap();
+    let number = rest.split_whitespace().next().unwrap();
+    number.parse().unwrap()
 }
 
 #[peer_test]
@@ -157,35 +151,38 @@ async fn answered() -> peer::Result {
 async fn unanswered() -> peer::Result {
     let mut clients = Vec::new();
     for _ in 0..5 {
-        let mut client =
-            TcpStream::connect(("127.0.0.1", start(Server::Shop, "forgotten_notify").await?))?;
+        let port = start(Server::Shop, "forgotten_notify").await?;
+        let mut client = TcpStream::connect(("127.0.0.1", port))?;
         client.write_all(b"GET /reserve HTTP/1.1\r\nhost: shop\r\n\r\n")?;
         clients.push(client);
     }
     idle().await
 }
 
-/// The peak memory of a passing test in MiB, after a command of the shell.
-fn peak(test: &str, before: &str) -> u64 {
-    let text = (0..5)
-        .map(|_| output_of(test, before))
-        .find(|text| !text.contains(LATE));
-    number_after("peak:", &text.expect(LATE))
+/// The peak memory of a passing test in MiB, after the shell command `setup`. It repeats a run in
+/// which an answer came late.
+fn peak(test: &str, setup: &str) -> u64 {
+    for _ in 0..5 {
+        let text = output_of(test, setup);
+        if !text.contains(LATE) {
+            return number_after("peak:", &text);
+        }
+    }
+    panic!("{LATE} in each run");
 }
 
-fn output_of(test: &str, before: &str) -> String {
+fn output_of(test: &str, setup: &str) -> String {
     let folder = peer::priv_dir().unwrap();
-    let mut command = Command::new("/bin/sh");
-    command.arg("-ec").arg(format!(
-        "{before}\nexec \"$0\" --ignored --nocapture --exact copies::{test}"
-    ));
+    let script = format!("{setup}\nexec \"$0\" --ignored --nocapture --exact copies::{test}");
     // With a budget of its own, it does not wait for the slots of other runs.
-    let output = command
+    let output = Command::new("/bin/sh")
+        .args(["-ec", &script])
         .arg(std::env::current_exe().unwrap())
         .env_clear()
         .env("XDG_RUNTIME_DIR", folder)
-        .output();
-    let output = output.unwrap();
+        .output()
+        .unwrap();
+
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(
         output.status.success(),
@@ -196,14 +193,14 @@ fn output_of(test: &str, before: &str) -> String {
 }
 
 #[track_caller]
-fn copies_nothing(test: &str, before: &str) {
-    let peak = peak(test, before);
+fn assert_copies_nothing(test: &str, setup: &str) {
+    let peak = peak(test, setup);
     assert!(peak < HEAP, "the test took {peak} MiB");
 }
 
 #[peer_test]
 async fn an_answered_request_causes_no_copy() {
-    copies_nothing("answered", "");
+    assert_copies_nothing("answered", "");
 }
 
 #[peer_test]
@@ -217,28 +214,25 @@ async fn all_copies_share_one_budget() {
 
 #[peer_test]
 async fn peer_trace_turns_copies_off_for_the_run() {
-    copies_nothing("unanswered", "export PEER_TRACE=0");
+    assert_copies_nothing("unanswered", "export PEER_TRACE=0");
 }
 
 #[peer_test]
 async fn peer_trace_turns_copies_off_for_a_peer() {
-    copies_nothing("unanswered", "export TRACE_OF_PEERS=off");
+    assert_copies_nothing("unanswered", "export TRACE_OF_PEERS=off");
 }
 
 #[peer_test]
 async fn peer_trace_copies_after_any_request() {
-    assert!(
-        number_after(
-            "peak:",
-            &output_of("answered", "export TRACE_OF_PEERS=1 AWAIT_COPY=1")
-        ) > HEAP
-    );
+    let text = output_of("answered", "export TRACE_OF_PEERS=1 AWAIT_COPY=1");
+    let peak = number_after("peak:", &text);
+    assert!(peak > HEAP, "the test took {peak} MiB");
 }
 
 #[peer_test]
 async fn nothing_is_copied_near_a_memory_limit() {
-    copies_nothing("unanswered", "ulimit -d 150000");
-    copies_nothing("unanswered", "ulimit -v 600000");
+    assert_copies_nothing("unanswered", "ulimit -d 150000");
+    assert_copies_nothing("unanswered", "ulimit -v 600000");
 }
 
 macro_rules! hangs_after_answers {
@@ -259,9 +253,12 @@ macro_rules! hangs_after_answers {
 
             #[test]
             fn is_found_behind_answered_requests() {
-                Report::with(module_path!(), &[("ANSWERED", "20")]).follows($cause, stringify!($bug));
+                let report = Report::with(module_path!(), &[("ANSWERED", "20")]);
+                report.assert_follows_request($cause, stringify!($bug));
+
                 // On a new connection, the counters may leave the answer open.
-                Report::with(module_path!(), &[("ANSWERED", "1"), ("HEAP", "0")]).follows($cause, stringify!($bug));
+                let report = Report::with(module_path!(), &[("ANSWERED", "1"), ("HEAP", "0")]);
+                report.assert_follows_request($cause, stringify!($bug));
             }
         }
     )*};
@@ -269,5 +266,5 @@ macro_rules! hangs_after_answers {
 
 hangs_after_answers! {
     forgotten_notify: Shop "price" "reserve" => "`Notified`";
-    leaked_permit: Queue "lease" "query" => waits(WaitKind::Permit);
+    leaked_permit: Queue "lease" "query" => wait_phrase(WaitKind::Permit);
 }

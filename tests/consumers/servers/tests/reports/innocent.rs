@@ -21,6 +21,7 @@ async fn time_out() -> peer::Result {
         .map_err(|error| format!("the test is wrong: {error}"))?)
 }
 
+/// Each row has a request, the server that answers it, and the ways in which the test then fails.
 macro_rules! innocent {
     ($($name:ident: $server:ident [$($end:ident)*];)*) => {$(
         mod $name {$(
@@ -39,7 +40,7 @@ macro_rules! innocent {
                 #[test]
                 fn accuses_no_node() {
                     let report = Report::of(module_path!());
-                    report.says("the test is wrong");
+                    report.assert_says("the test is wrong");
                     assert_eq!(report.head(), Head::Nothing);
                     for node in list(&report.summary["nodes"]) {
                         assert!(list(&node["stacks"]).any(|stack| stack["kind"] == "task"), "{node}");

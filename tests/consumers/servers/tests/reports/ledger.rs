@@ -9,50 +9,47 @@ use peer::prelude::*;
 use peer_base::diag::hang::WaitKind;
 
 use crate::clients::{IMPATIENT, PATIENT};
-use crate::report::{Head, PACKAGE, Report, case, waits};
+use crate::report::{Head, PACKAGE, Report, case, wait_phrase};
 
 const GRACE: Duration = Duration::from_secs(1);
 
 /// Starts three linked nodes. The second one has the bug.
 async fn start(bug: &str) -> peer::Result<Vec<Peer>> {
-    let (ports, mut nodes) = (
-        [peer::free_port()?, peer::free_port()?, peer::free_port()?],
-        Vec::new(),
-    );
+    let ports = [peer::free_port()?, peer::free_port()?, peer::free_port()?];
+    let mut nodes = Vec::new();
     for (at, port) in ports.into_iter().enumerate() {
-        let (args, env) = (
-            [port, ports[0], ports[1], ports[2]].map(|it| it.to_string()),
-            [("BUG", if at == 1 { bug } else { "" })],
-        );
-        let (exec, shutdown) = (
-            env!("CARGO_BIN_EXE_ledger"),
-            Shutdown::Graceful(if bug == "hung_stop" { GRACE } else { PATIENT }),
-        );
-        nodes.push(
-            ct_peer!({
-                exec: exec,
-                args: args,
-                env: env,
-                ports: [("rpc", port)],
-                shutdown: shutdown,
-            })
-            .await?,
-        );
+        let args = [port, ports[0], ports[1], ports[2]].map(|it| it.to_string());
+        let env = [("BUG", if at == 1 { bug } else { "" })];
+        let grace = if bug == "hung_stop" { GRACE } else { PATIENT };
+        let node = ct_peer!({
+            exec: env!("CARGO_BIN_EXE_ledger"),
+            args: args,
+            env: env,
+            ports: [("rpc", port)],
+            shutdown: Shutdown::Graceful(grace),
+        })
+        .await?;
+        nodes.push(node);
         if at == 1 {
             // This makes the warning a part of the set-up.
             nodes[0].wait_for_line("is slow").await?;
         }
     }
+
+    // Each link must have logged ten slow heartbeats.
     for node in &nodes {
         for other in nodes.iter().filter(|other| other.name() != node.name()) {
-            let slow = |line: &peer::Line| {
+            let is_slow_heartbeat = |line: &peer::Line| {
                 line.text().contains("is slow")
                     && line.text().contains(&other.port("rpc").to_string())
             };
-            eventually(PATIENT, async || {
-                node.all_output().iter().filter(|line| slow(line)).count() > 9
-            })
-            .await?;
+            let count = || {
+                node.all_output()
+                    .iter()
+                    .filter(|line| is_slow_heartbeat(line))
+                    .count()
+            };
+            eventually(PATIENT, async || count() >= 10).await?;
         }
     }
     Ok(nodes)
@@ -62,23 +59,21 @@ struct Client(BufReader<TcpStream>);
 
 impl Client {
     fn of(node: &Peer) -> io::Result<Self> {
-        Ok(Self(BufReader::new(TcpStream::connect(
-            node.addr(node.port("rpc")),
-        )?)))
+        let stream = TcpStream::connect(node.addr(node.port("rpc")))?;
+        Ok(Self(BufReader::new(stream)))
     }
 
     fn ask(&mut self, request: &str) -> io::Result<String> {
+        let limit = if request.ends_with("stuck") {
+            IMPATIENT
+        } else {
+            PATIENT
+        };
+        let stream = self.0.get_mut();
+        stream.set_read_timeout(Some(limit))?;
+        stream.write_all(format!("{request}\n").as_bytes())?;
+
         let mut reply = String::new();
-        self.0
-            .get_ref()
-            .set_read_timeout(Some(if request.ends_with("stuck") {
-                IMPATIENT
-            } else {
-                PATIENT
-            }))?;
-        self.0
-            .get_mut()
-            .write_all(format!("{request}\n").as_bytes())?;
         self.0.read_line(&mut reply)?;
         Ok(reply.trim().to_owned())
     }
@@ -103,24 +98,26 @@ case!(
     reads_its_blob(),
     |report: Report| {
         assert_eq!(report.head(), Head::Unknown);
-        assert!(has_fact(
+        assert_fact(
             &report,
             &[
                 report.label(1),
-                "failed to persist blob: No such file or directory"
-            ]
-        ));
+                "failed to persist blob: No such file or directory",
+            ],
+        );
         assert!(!report.finding().contains("the heartbeat is slow"));
-        assert!(has_fact(&report, &["the heartbeat is slow", "the set-up"]));
+        assert_fact(&report, &["the heartbeat is slow", "the set-up"]);
     }
 );
 
-/// Whether one line after the failure has all these parts.
-fn has_fact(report: &Report, parts: &[&str]) -> bool {
-    report
-        .first_block()
-        .lines()
-        .any(|line| parts.iter().all(|part| line.contains(part)))
+/// Asserts that one line after the failure has all these parts.
+#[track_caller]
+fn assert_fact(report: &Report, parts: &[&str]) {
+    let has_all_parts = |line: &str| parts.iter().all(|part| line.contains(part));
+    assert!(
+        report.first_block().lines().any(has_all_parts),
+        "no line has all of {parts:?}"
+    );
 }
 
 #[test]
@@ -131,14 +128,17 @@ fn the_terminal_has_one_screen_unless_it_must_have_all() {
     let brief = run(&[("RUST_BACKTRACE", "1"), PACKAGE]);
     // `BUG` is among the options of the nodes. Each of the six links has logged ten slow
     // heartbeats.
-    let beats = |report: &Report| report.text.matches("the heartbeat is slow").count();
-    assert!(brief.lines() <= 40 && !brief.text.contains("BUG") && beats(&brief) <= 2);
-    brief.says("assert_eq!(client.ask(\"get a\")?, \"ok\");");
+    let heartbeats = |report: &Report| report.text.matches("the heartbeat is slow").count();
+    assert!(brief.line_count() <= 40);
+    brief.assert_lacks("BUG");
+    assert!(heartbeats(&brief) <= 2);
+    brief.assert_says("assert_eq!(client.ask(\"get a\")?, \"ok\");");
+
     for variable in [("PEER_FULL_REPORT", "1"), ("PEER_DUMP_DIR", "")] {
         let whole = run(&[variable]);
-        assert!(
-            whole.text.lines().count() > 100 && whole.text.contains("BUG") && beats(&whole) >= 60
-        );
+        assert!(whole.text.lines().count() > 100);
+        whole.assert_says("BUG");
+        assert!(heartbeats(&whole) >= 60);
     }
 }
 
@@ -146,7 +146,7 @@ mod reads_its_blob_again {
     use super::*;
 
     #[peer_test]
-    #[ignore = "fails; run by the test above"]
+    #[ignore = "fails; run by `the_terminal_has_one_screen_unless_it_must_have_all`"]
     async fn run() -> peer::Result {
         reads_its_blob().await
     }
@@ -171,19 +171,20 @@ case!(
     the_faults_of_the_test_explain_errors_and_absent_nodes,
     asks_a_killed_node(),
     |report: Report| {
-        let (stopped, killed) = (report.label(1), report.label(2));
-        assert!(has_fact(
+        let stopped = report.label(1);
+        let killed = report.label(2);
+        assert_fact(
             &report,
             &[
                 stopped,
                 &Reason::Stopped.to_string(),
                 killed,
-                &Reason::Killed(9).to_string()
-            ]
-        ));
-        assert!(has_fact(&report, &[killed, "`kill`", stopped]));
-        assert!(has_fact(&report, &["127.0.0.1:", "\"rpc\"", killed]));
-        assert!(has_fact(&report, &["link to peer lost", "\"rpc\"", killed]));
+                &Reason::Killed(9).to_string(),
+            ],
+        );
+        assert_fact(&report, &[killed, "`kill`", stopped]);
+        assert_fact(&report, &["127.0.0.1:", "\"rpc\"", killed]);
+        assert_fact(&report, &["link to peer lost", "\"rpc\"", killed]);
     }
 );
 
@@ -197,9 +198,8 @@ case!(
     a_port_without_a_listener_is_named,
     declares_a_port_in_vain(),
     |report: Report| {
-        assert!(
-            has_fact(&report, &["\"admin\"", report.label(0)]) && !report.text.contains("\"rpc\"")
-        );
+        assert_fact(&report, &["\"admin\"", report.label(0)]);
+        report.assert_lacks("\"rpc\"");
     }
 );
 
@@ -213,11 +213,10 @@ case!(
             .lines()
             .find(|line| line.contains(&Reason::Killed(9).to_string()))
             .unwrap();
-        assert!(end.contains(" 1s") && Report::has_line(end, "hung_stop"));
-        assert!(
-            Report::has_line(&report.file("stacks.txt"), "hung_stop")
-                && !report.text.contains("exit_status")
-        );
+        assert!(end.contains(" 1s"));
+        assert!(Report::has_line(end, "hung_stop"));
+        assert!(Report::has_line(&report.file("stacks.txt"), "hung_stop"));
+        report.assert_lacks("exit_status");
     }
 );
 
@@ -228,15 +227,15 @@ case!(
         const ERROR: &str =
             "Error: cannot open the journal: No such file or directory (os error 2)";
         let is_error =
-            |line: &&str| line.contains(ERROR) && line.contains(&Reason::Exited(1).to_string());
-        assert!(plain.text.lines().any(|line| is_error(&line)));
+            |line: &str| line.contains(ERROR) && line.contains(&Reason::Exited(1).to_string());
+        assert!(plain.text.lines().any(is_error));
+
         let report = Report::with(module_path!(), &[("RUST_BACKTRACE", "1")]);
-        assert!(Report::has_line(
-            report.text.lines().find(is_error).unwrap(),
-            "no_journal"
-        ));
-        assert!(report.lines() <= 80 && !report.text.contains("libc_start"));
-        report.says(report.field("/nodes/1/command_line"));
+        let error = report.text.lines().find(|line| is_error(line)).unwrap();
+        assert!(Report::has_line(error, "no_journal"));
+        assert!(report.line_count() <= 80);
+        report.assert_lacks("libc_start");
+        report.assert_says(report.field("/nodes/1/command_line"));
     }
 );
 
@@ -250,7 +249,7 @@ case!(
     a_guard_of_dashmap_is_found,
     gets_stuck("touch stuck"),
     |report: Report| {
-        report.begins_with(Head::Deadlock, "held_shard");
+        report.assert_begins_with(Head::Deadlock, "held_shard");
     }
 );
 
@@ -258,8 +257,8 @@ case!(
     a_chain_ends_at_a_reply_that_no_task_owes,
     gets_stuck("forward stuck"),
     |report: Report| {
-        report.follows(waits(WaitKind::Reply), "forwarded");
-        report.names("\"rpc\"");
+        report.assert_follows_request(wait_phrase(WaitKind::Reply), "forwarded");
+        report.assert_finding_names("\"rpc\"");
         assert_eq!(report.sites().len(), 1);
     }
 );
@@ -289,26 +288,29 @@ async fn goes_on_after_a_panic(requests: usize, reconnects: bool) -> peer::Resul
     Err("a wrong value")?
 }
 
-fn follows_the_failure(report: Report) {
+/// Asserts that the report shows the panic after the failure, and not as its cause.
+fn assert_panic_is_only_a_fact(report: Report) {
     assert!(matches!(report.head(), Head::Unknown | Head::Nothing));
     let (before, after) = report.field("/cause").split_once("a wrong value").unwrap();
-    assert!(!before.contains("no metrics") && Report::has_line(after, "no_metrics"));
+    assert!(!before.contains("no metrics"));
+    assert!(Report::has_line(after, "no_metrics"));
 }
 
 case!(
     a_panic_before_many_replies_is_a_fact,
     goes_on_after_a_panic(24, false),
-    follows_the_failure
+    assert_panic_is_only_a_fact
 );
 case!(
     also_if_each_had_its_own_connection,
     goes_on_after_a_panic(24, true),
-    follows_the_failure
+    assert_panic_is_only_a_fact
 );
 case!(
     a_panic_before_few_replies_is_a_proof,
     goes_on_after_a_panic(2, true),
     |report: Report| {
-        assert!(report.head() == Head::Event && report.has_site(0, "no_metrics"));
+        assert_eq!(report.head(), Head::Event);
+        assert!(report.has_site(0, "no_metrics"));
     }
 );

@@ -12,10 +12,12 @@ use crate::report::Report;
 #[peer_test]
 #[ignore = "fails; run by the other tests"]
 async fn run() -> peer::Result {
-    let (program, port) = (var("PROGRAM")?, peer::free_port()?);
-    let (server, bug, operation) = match program.ends_with("shop") {
-        true => (Server::Shop, "lock_order", "order"),
-        false => (Server::Queue, "read_then_write", "reload"),
+    let program = var("PROGRAM")?;
+    let port = peer::free_port()?;
+    let (server, bug, operation) = if program.ends_with("shop") {
+        (Server::Shop, "lock_order", "order")
+    } else {
+        (Server::Queue, "read_then_write", "reload")
     };
     ct_peer!({
         program: program,
@@ -29,7 +31,7 @@ async fn run() -> peer::Result {
 
 /// Runs a deadlocked copy of `program`. In it, the last letter of each of `names` is replaced
 /// wherever the name occurs.
-fn renamed(program: &str, names: &[&str]) -> Report {
+fn report_with_renamed(program: &str, names: &[&str]) -> Report {
     let copy = priv_dir()
         .unwrap()
         .join(program.rsplit('/').next().unwrap());
@@ -40,21 +42,21 @@ fn renamed(program: &str, names: &[&str]) -> Report {
     // A child process writes the file, so that no other child of this process inherits a descriptor
     // for writing it.
     let patch = r#"LC_ALL=C sed "$0" "$1" >"$2" && chmod +x "$2""#;
-    assert!(
-        Command::new("sh")
-            .args(["-c", patch, &script, program])
-            .arg(&copy)
-            .status()
-            .unwrap()
-            .success()
-    );
+    let status = Command::new("sh")
+        .args(["-c", patch, &script, program])
+        .arg(&copy)
+        .status()
+        .unwrap();
+    assert!(status.success(), "sed has failed");
+
     Report::of_unknown_libraries(module_path!(), &[("PROGRAM", copy.to_str().unwrap())])
 }
 
+/// Asserts that the report says `what` is missing, because the item at `path` has changed.
 #[track_caller]
-fn lacks(report: &Report, what: &str, path: &str) {
+fn assert_unrecognised(report: &Report, what: &str, path: &str) {
     let library = path.split("::").next().unwrap();
-    report.says(&format!(
+    report.assert_says(&format!(
         "{what}: `peer` does not recognise this version of {library}, in which `{path}` has changed"
     ));
 }
@@ -62,35 +64,34 @@ fn lacks(report: &Report, what: &str, path: &str) {
 /// The runs write their bundles to the same folder, so they are one test.
 #[test]
 fn a_report_names_the_library_that_it_does_not_recognise() {
-    let (shop, queue) = (env!("CARGO_BIN_EXE_webshop"), env!("CARGO_BIN_EXE_queue"));
-    let (waits, requests) = (
-        "waits of async tasks may be missing",
-        "the paths of requests may be missing",
-    );
+    let shop = env!("CARGO_BIN_EXE_webshop");
+    let queue = env!("CARGO_BIN_EXE_queue");
+    let waits = "waits of async tasks may be missing";
+    let requests = "the paths of requests may be missing";
 
-    let report = renamed(shop, &["7runtime4task3raw4poll", "7runtime9scheduler"]);
-    lacks(
+    let report = report_with_renamed(shop, &["7runtime4task3raw4poll", "7runtime9scheduler"]);
+    assert_unrecognised(
         &report,
         "async tasks are missing",
         "tokio::runtime::task::raw::poll",
     );
-    lacks(
+    assert_unrecognised(
         &report,
         "threads that block an async runtime may be missing",
         "tokio::runtime::scheduler",
     );
 
-    let report = renamed(shop, &["Dispatcher", "Acquire", "tail_position"]);
-    lacks(&report, requests, "hyper::proto::h1::dispatch::Dispatcher");
-    lacks(&report, waits, "tokio::sync::batch_semaphore::Acquire");
-    lacks(&report, waits, "tokio::sync::mpsc::chan::Chan");
+    let report = report_with_renamed(shop, &["Dispatcher", "Acquire", "tail_position"]);
+    assert_unrecognised(&report, requests, "hyper::proto::h1::dispatch::Dispatcher");
+    assert_unrecognised(&report, waits, "tokio::sync::batch_semaphore::Acquire");
+    assert_unrecognised(&report, waits, "tokio::sync::mpsc::chan::Chan");
 
-    let report = renamed(queue, &["H2Stream", "OpaqueStreamRef", "batch_semaphore"]);
-    lacks(&report, requests, "hyper::proto::h2::server::H2Stream");
-    lacks(
+    let report = report_with_renamed(queue, &["H2Stream", "OpaqueStreamRef", "batch_semaphore"]);
+    assert_unrecognised(&report, requests, "hyper::proto::h2::server::H2Stream");
+    assert_unrecognised(
         &report,
         requests,
         "h2::proto::streams::streams::OpaqueStreamRef",
     );
-    lacks(&report, waits, "tokio::sync::batch_semaphore::Semaphore");
+    assert_unrecognised(&report, waits, "tokio::sync::batch_semaphore::Semaphore");
 }

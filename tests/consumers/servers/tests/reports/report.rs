@@ -19,6 +19,12 @@ pub struct Report {
     bundle: PathBuf,
 }
 
+/// A place that a finding names.
+pub struct Site<'a> {
+    pub node: &'a str,
+    pub location: &'a str,
+}
+
 /// The kind of the first finding.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Head {
@@ -43,6 +49,8 @@ impl Report {
         Self::with(module, &[])
     }
 
+    /// Like [`of`](Self::of), with these environment variables. Asserts that `peer` has recognised
+    /// the libraries of the servers.
     pub fn with(module: &str, variables: &[(&str, &str)]) -> Self {
         let report = Self::of_unknown_libraries(module, variables);
         for path in ["tokio::", "hyper::", "h2::"] {
@@ -53,10 +61,8 @@ impl Report {
                 EvidenceLoss::Workers,
             ] {
                 let note = UnrecognisedItem { loss, path }.to_string();
-                assert!(
-                    !report.notes().contains(note.split(path).next().unwrap()),
-                    "{note}"
-                );
+                let before_path = note.split(path).next().unwrap();
+                assert!(!report.notes().contains(before_path), "{note}");
             }
         }
         report
@@ -64,7 +70,8 @@ impl Report {
 
     /// Like [`with`](Self::with), but the report may say that it does not recognise a library.
     pub fn of_unknown_libraries(module: &str, variables: &[(&str, &str)]) -> Self {
-        let name = format!("{}::run", module.split_once("::").unwrap().1);
+        let (_crate_name, path) = module.split_once("::").unwrap();
+        let name = format!("{path}::run");
         let folder = format!(
             "{}/{}",
             env!("CARGO_TARGET_TMPDIR"),
@@ -72,6 +79,7 @@ impl Report {
         );
         let _ = fs::remove_dir_all(&folder); // It is missing in the first run.
         fs::create_dir_all(&folder).unwrap();
+
         let mut command = Command::new(std::env::current_exe().unwrap());
         // With a budget of its own, it does not wait for the slots of other runs.
         command
@@ -79,17 +87,13 @@ impl Report {
             .env("XDG_RUNTIME_DIR", &folder)
             .env("PEER_DUMP_DIR", &folder)
             .env("PEER_KNOWN_MESSAGES", "off")
-            .envs(variables.iter().copied());
-        let output = run_in_turn(command.args(["--ignored", "--exact", &name]));
-        let text = String::from_utf8_lossy(&output.stdout);
-        println!("{text}{}", String::from_utf8_lossy(&output.stderr));
-        let text = text.split_once(" stdout ----\n").expect("the test fails").1;
-        let text = text
-            .rsplit_once("\nfailures:\n")
-            .expect("libtest's list")
-            .0
-            .trim()
-            .to_owned();
+            .envs(variables.iter().copied())
+            .args(["--ignored", "--exact", &name]);
+        let output = run_in_turn(&mut command);
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        println!("{stdout}{}", String::from_utf8_lossy(&output.stderr));
+        let text = failure_section(&stdout).expect("the test fails").to_owned();
+
         let Some(bundle) = bundle_in(Path::new(&folder)) else {
             assert!(
                 variables.contains(&("PEER_DUMP_DIR", "")),
@@ -101,8 +105,8 @@ impl Report {
                 bundle: PathBuf::new(),
             };
         };
-        let summary =
-            serde_json::from_slice(&fs::read(bundle.join("summary.json")).unwrap()).unwrap();
+        let json = fs::read(bundle.join("summary.json")).unwrap();
+        let summary = serde_json::from_slice(&json).unwrap();
         Self {
             text,
             summary,
@@ -111,20 +115,22 @@ impl Report {
     }
 
     #[track_caller]
-    pub fn says(&self, text: &str) {
+    pub fn assert_says(&self, text: &str) {
         assert!(self.text.contains(text), "the report lacks: {text}");
+    }
+
+    #[track_caller]
+    pub fn assert_lacks(&self, text: &str) {
+        assert!(!self.text.contains(text), "the report has: {text}");
     }
 
     /// How many lines it has, without the panic that libtest prints before it and the error after
     /// it.
-    pub fn lines(&self) -> usize {
-        let start = self
-            .text
-            .find(self.field("/cause").lines().next().unwrap())
-            .unwrap();
-        self.text[start..self.text.rfind(self.field("/rerun")).unwrap()]
-            .lines()
-            .count()
+    pub fn line_count(&self) -> usize {
+        let first_line = self.field("/cause").lines().next().unwrap();
+        let start = self.text.find(first_line).unwrap();
+        let end = self.text.rfind(self.field("/rerun")).unwrap();
+        self.text[start..end].lines().count()
     }
 
     /// Reads a file of its bundle.
@@ -142,16 +148,16 @@ impl Report {
     }
 
     /// The name of a node, without its host.
-    pub fn node(&self, at: usize) -> &str {
-        self.field(&format!("/nodes/{at}/name"))
+    pub fn node(&self, index: usize) -> &str {
+        self.field(&format!("/nodes/{index}/name"))
             .split('@')
             .next()
             .unwrap()
     }
 
     /// What the report calls a node.
-    pub fn label(&self, at: usize) -> &str {
-        self.field(&format!("/nodes/{at}/label"))
+    pub fn label(&self, index: usize) -> &str {
+        self.field(&format!("/nodes/{index}/label"))
     }
 
     /// What could not be inspected, on any node.
@@ -186,20 +192,11 @@ impl Report {
 
     pub fn head(&self) -> Head {
         let cause = &self.summary["first_cause"];
-        let is = |activity: PartyActivity| {
-            self.field("/first_cause/summary")
-                .contains(&format!(" {}", activity.verb_phrase()))
-        };
+        let states = |phrase: &str| self.field("/first_cause/summary").contains(phrase);
+        let is = |activity: PartyActivity| states(&format!(" {}", activity.verb_phrase()));
         match cause["class"].as_str() {
             Some("proof") if cause["at"].is_number() => Head::Event,
-            Some("proof")
-                if is(PartyActivity::Spins)
-                    || self
-                        .field("/first_cause/summary")
-                        .contains(" has computed for ") =>
-            {
-                Head::Spin
-            }
+            Some("proof") if is(PartyActivity::Spins) || states(" has computed for ") => Head::Spin,
             Some("proof") if is(PartyActivity::BlocksRuntime) => Head::BlockedRuntime,
             Some("proof") => Head::Deadlock,
             Some("path") if cause["node"].is_string() => Head::Node,
@@ -215,10 +212,12 @@ impl Report {
     }
 
     /// The nodes and source locations of the first finding.
-    pub fn sites(&self) -> Vec<[&str; 2]> {
-        let sites = list(&self.summary["first_cause"]["sites"]);
-        sites
-            .map(|site| ["node", "location"].map(|name| site[name].as_str().unwrap()))
+    pub fn sites(&self) -> Vec<Site<'_>> {
+        list(&self.summary["first_cause"]["sites"])
+            .map(|site| Site {
+                node: site["node"].as_str().unwrap(),
+                location: site["location"].as_str().unwrap(),
+            })
             .collect()
     }
 
@@ -226,7 +225,7 @@ impl Report {
     pub fn has_site(&self, node: usize, mark: &str) -> bool {
         self.sites()
             .iter()
-            .any(|[name, location]| *name == self.node(node) && Self::has_line(location, mark))
+            .any(|site| site.node == self.node(node) && Self::has_line(site.location, mark))
     }
 
     /// The proofs before the failure that the test saw, or else the findings and facts after it.
@@ -237,14 +236,17 @@ impl Report {
     /// The text of the first finding.
     pub fn finding(&self) -> &str {
         let block = self.first_block();
-        let next = block
+        // The next finding begins with the next line that is not indented.
+        let end = block
             .match_indices('\n')
-            .find(|(at, _)| !block[at + 1..].starts_with(' '));
-        &block[..next.map_or(block.len(), |(at, _)| at + 1)]
+            .map(|(at, _)| at + 1)
+            .find(|&start| !block[start..].starts_with(' '))
+            .unwrap_or(block.len());
+        &block[..end]
     }
 
     /// How many durations the first finding states.
-    pub fn durations(&self) -> usize {
+    pub fn duration_count(&self) -> usize {
         let words = self.finding().split([' ', ',', ';', ':']);
         words
             .filter_map(|word| word.strip_suffix('s')?.parse::<f64>().ok())
@@ -254,23 +256,27 @@ impl Report {
     /// Asserts the kind of the first finding, that it begins on the second node, and that it has
     /// the marked line.
     #[track_caller]
-    pub fn begins_with(&self, head: Head, mark: &str) {
+    pub fn assert_begins_with(&self, head: Head, mark: &str) {
         assert_eq!(self.head(), head);
         // The sites of a request begin with the end of its path.
         let node = if head == Head::Request {
-            self.sites().last().expect("a path")[0]
+            self.sites().last().expect("a path").node
         } else {
             self.field("/first_cause/node")
         };
         assert_eq!(node, self.node(1));
         // A site is an innermost frame, but the marked line may be its caller.
-        assert!(Self::has_line(self.finding(), mark), "no {}", marked(mark));
+        assert!(
+            Self::has_line(self.finding(), mark),
+            "no {}",
+            marked_location(mark)
+        );
     }
 
     /// Asserts that the first finding names a function of a library, a message of the server or a
     /// kind of wait.
     #[track_caller]
-    pub fn names(&self, part: &str) {
+    pub fn assert_finding_names(&self, part: &str) {
         assert!(
             self.finding().contains(part),
             "the first finding lacks: {part}"
@@ -279,23 +285,32 @@ impl Report {
 
     /// Asserts that it follows a request to this wait, at the marked line of the second node.
     #[track_caller]
-    pub fn follows(&self, wait: &str, mark: &str) {
-        self.begins_with(Head::Request, mark);
-        self.names(wait);
+    pub fn assert_follows_request(&self, wait: &str, mark: &str) {
+        self.assert_begins_with(Head::Request, mark);
+        self.assert_finding_names(wait);
     }
 
+    /// Whether `text` names the source line that ends with `// <- mark`.
     pub fn has_line(text: &str, mark: &str) -> bool {
-        let line = marked(mark);
+        let line = marked_location(mark);
         text.match_indices(&line)
             .any(|(at, _)| !text[at + line.len()..].starts_with(|c: char| c.is_ascii_digit()))
     }
 }
 
 /// How a report names a kind of wait.
-pub fn waits(kind: WaitKind) -> &'static str {
+pub fn wait_phrase(kind: WaitKind) -> &'static str {
     PartyActivity::Waits(Some(kind)).verb_phrase()
 }
 
+/// What libtest has printed for the only failed test of a run.
+pub fn failure_section(stdout: &str) -> Option<&str> {
+    let (_, rest) = stdout.split_once(" stdout ----\n")?;
+    let (section, _) = rest.rsplit_once("\nfailures:\n")?;
+    Some(section.trim())
+}
+
+/// The elements of a JSON array. Any other value has none.
 pub fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
@@ -305,10 +320,15 @@ pub fn list(value: &Value) -> impl Iterator<Item = &Value> {
 fn run_in_turn(command: &mut Command) -> Output {
     static FREE: Mutex<usize> = Mutex::new(4);
     static FREED: Condvar = Condvar::new();
-    *FREED
+
+    let mut free = FREED
         .wait_while(FREE.lock().unwrap(), |free| *free == 0)
-        .unwrap() -= 1;
+        .unwrap();
+    *free -= 1;
+    drop(free);
+
     let output = command.output();
+
     *FREE.lock().unwrap() += 1;
     FREED.notify_one();
     output.unwrap()
@@ -344,17 +364,17 @@ macro_rules! case {
 }
 pub(crate) use case;
 
-fn marked(mark: &str) -> String {
-    let mut files = ["examples", "src/bin", "tests/reports"]
-        .into_iter()
-        .flat_map(|folder| fs::read_dir(folder).unwrap());
-    let found = files.find_map(|file| {
-        let path = file.unwrap().path();
-        let line = fs::read_to_string(&path)
-            .unwrap()
-            .lines()
-            .position(|line| line.ends_with(&format!("// <- {mark}")))?;
-        Some(format!("{}:{}", path.display(), line + 1))
-    });
-    found.expect("a marked line")
+/// The path and the number of the line that ends with `// <- mark`.
+fn marked_location(mark: &str) -> String {
+    let marker = format!("// <- {mark}");
+    for folder in ["examples", "src/bin", "tests/reports"] {
+        for entry in fs::read_dir(folder).unwrap() {
+            let path = entry.unwrap().path();
+            let source = fs::read_to_string(&path).unwrap();
+            if let Some(index) = source.lines().position(|line| line.ends_with(&marker)) {
+                return format!("{}:{}", path.display(), index + 1);
+            }
+        }
+    }
+    panic!("no line ends with `{marker}`");
 }

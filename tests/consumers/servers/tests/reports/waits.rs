@@ -20,7 +20,7 @@ case!(
     a_deadlock_outlasts_its_client,
     hides_error(Server::Queue, "read_then_write", "reload"),
     |report: Report| {
-        report.begins_with(Head::Deadlock, "read_then_write");
+        report.assert_begins_with(Head::Deadlock, "read_then_write");
     }
 );
 
@@ -28,7 +28,7 @@ case!(
     a_spin_outlasts_its_client,
     hides_error(Server::Shop, "busy_loop", "pages"),
     |report: Report| {
-        report.begins_with(Head::Spin, "busy_loop");
+        report.assert_begins_with(Head::Spin, "busy_loop");
     }
 );
 
@@ -36,7 +36,7 @@ case!(
     a_request_that_has_just_ended_is_a_path,
     hides_error(Server::Shop, "forgotten_notify", "reserve"),
     |report: Report| {
-        report.begins_with(Head::Request, "forgotten_notify");
+        report.assert_begins_with(Head::Request, "forgotten_notify");
     }
 );
 
@@ -86,8 +86,9 @@ case!(
     remote_functions_are_members_of_a_deadlock,
     copies_in_both_directions(),
     |report: Report| {
-        report.begins_with(Head::Deadlock, "stores_a_copy");
-        assert!(report.has_site(0, "sends_a_copy") && report.has_site(1, "sends_a_copy"));
+        report.assert_begins_with(Head::Deadlock, "stores_a_copy");
+        assert!(report.has_site(0, "sends_a_copy"));
+        assert!(report.has_site(1, "sends_a_copy"));
     }
 );
 
@@ -106,7 +107,7 @@ case!(
     an_idle_pool_is_no_cause,
     call_beside_a_pool(),
     |report: Report| {
-        report.begins_with(Head::Node, "await_a_row");
+        report.assert_begins_with(Head::Node, "await_a_row");
         assert!(!report.first_block().contains("shop.rs"));
     }
 );
@@ -141,7 +142,7 @@ mod a_timetrap_shows_the_tasks_of_a_node {
 
     #[test]
     fn holds() {
-        Report::of(module_path!()).begins_with(Head::Deadlock, "lock_twice_in_a_task");
+        Report::of(module_path!()).assert_begins_with(Head::Deadlock, "lock_twice_in_a_task");
     }
 }
 
@@ -164,7 +165,7 @@ case!(
     a_task_that_never_yields_blocks,
     time_out_beside_a_loop(),
     |report: Report| {
-        report.begins_with(Head::BlockedRuntime, "poll_in_a_task");
+        report.assert_begins_with(Head::BlockedRuntime, "poll_in_a_task");
     }
 );
 
@@ -195,7 +196,8 @@ case!(
     intended_waits_are_no_cause,
     assertion_beside_intended_waits(),
     |report: Report| {
-        assert!(report.head() == Head::Nothing && report.comments_on("backs_off"));
+        assert_eq!(report.head(), Head::Nothing);
+        assert!(report.comments_on("backs_off"));
     }
 );
 
@@ -207,7 +209,8 @@ async fn fails_late() -> peer::Result {
             std::thread::park_timeout(Duration::from_millis(1500));
         }
     }
-    let (port, _slow) = (Server::Shop.start("forgotten_notify").await?, Slow);
+    let port = Server::Shop.start("forgotten_notify").await?;
+    let _slow = Slow;
     Server::Shop
         .request(port, "reserve", IMPATIENT)
         .await
@@ -219,7 +222,7 @@ case!(
     a_cancelled_request_outlasts_a_slow_unwinding,
     fails_late(),
     |report: Report| {
-        report.follows("`Notified`", "forgotten_notify");
+        report.assert_follows_request("`Notified`", "forgotten_notify");
     }
 );
 
@@ -256,7 +259,7 @@ case!(
     a_dropped_guard_is_no_deadlock,
     time_out_behind_a_thread(),
     |report: Report| {
-        report.begins_with(Head::Spin, "spinning_thread");
+        report.assert_begins_with(Head::Spin, "spinning_thread");
         assert!(!Report::has_line(report.first_block(), "writes_rows"));
     }
 );
@@ -284,9 +287,7 @@ fn an_end_hook_shows_a_deadlock() {
         ("NEXTEST", "1"),
         ("NEXTEST_EXECUTION_MODE", "process-per-test"),
     ];
-    Report::with(
-        concat!(module_path!(), "::a_failed_end_hook_has_a_cause"),
-        &alone,
-    )
-    .begins_with(Head::Deadlock, "lock_twice_in_a_task");
+    let module = concat!(module_path!(), "::a_failed_end_hook_has_a_cause");
+    let report = Report::with(module, &alone);
+    report.assert_begins_with(Head::Deadlock, "lock_twice_in_a_task");
 }
