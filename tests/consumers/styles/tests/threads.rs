@@ -81,14 +81,16 @@ mod serial {
 
     #[test]
     fn c_finds_their_servers_gone_and_uses_their_pools() {
+        let pids = PIDS.lock().unwrap().clone();
         assert_eq!(
-            PIDS.lock()
-                .unwrap()
-                .iter()
-                .map(|pid| is_running(*pid))
-                .collect::<Vec<_>>(),
-            [false; 6]
+            pids.len(),
+            6,
+            "each of the two tests has started three servers"
         );
+        for pid in pids {
+            assert!(!is_running(pid), "server {pid} has outlived its test");
+        }
+
         for address in [
             OF_STATIC.run(start),
             LAZY.lock().unwrap().as_ref().unwrap().run(start),

@@ -2,42 +2,42 @@
 
 use std::path::{Path, PathBuf};
 
-use peer::block_on;
 use peer::prelude::*;
 
-use crate::run::{LONG, RUNNERS, Ran, Run, Runner, planted, send};
-use crate::storms::has_ended;
+use crate::run::{RUNNERS, Ran, Run, Runner, planted_line, send_signal, wait_until_ended};
 
-const BOTH: &[&str] = &["functions", "functions_main"];
+const BOTH_TARGETS: &[&str] = &["functions", "functions_main"];
 
-fn count(ran: &Ran, line: &str) -> usize {
-    ran.record.iter().filter(|it| it.starts_with(line)).count()
+struct Finished {
+    ran: Ran,
+    has_kept_directory: bool,
 }
 
-/// Waits for the run and for the host of its server. Returns whether the server's directory was
-/// kept, and removes it.
-fn finish(run: Run) -> (Ran, bool) {
-    let pids = run.recorded("server");
-    block_on(eventually(LONG, async || {
-        pids.iter().all(|pid| has_ended(*pid))
-    }))
-    .unwrap();
+/// Waits for the run and for the host of its server. Removes the server's directory, if the run has
+/// kept it.
+fn finish(run: Run) -> Finished {
+    wait_until_ended(&run.wait_for_record("server"));
     let ran = run.finish();
+
     let server = ran
         .record
         .iter()
         .find(|line| line.starts_with("server"))
         .unwrap();
-    let is_kept = std::fs::remove_dir_all(server.splitn(4, ' ').last().unwrap()).is_ok();
-    (ran, is_kept)
+    let directory = server.splitn(4, ' ').last().unwrap();
+    let has_kept_directory = std::fs::remove_dir_all(directory).is_ok();
+    Finished {
+        ran,
+        has_kept_directory,
+    }
 }
 
-fn files(directory: &Path) -> Vec<PathBuf> {
+fn files_under(directory: &Path) -> Vec<PathBuf> {
     let Ok(entries) = directory.read_dir() else {
         return vec![directory.to_owned()];
     };
     entries
-        .flat_map(|entry| files(&entry.unwrap().path()))
+        .flat_map(|entry| files_under(&entry.unwrap().path()))
         .collect()
 }
 
@@ -47,126 +47,126 @@ fn a_function_runs_once_for_each_set_of_arguments_and_only_if_it_is_used() {
         (Runner::Libtest, &["uses"][..]),
         (Runner::Nextest, &["-E", "test(uses)"]),
     ] {
-        let (ran, is_kept) = finish(Run::of_targets(runner, BOTH, filter, "ping"));
-        assert!(
-            ran.has_passed
-                && !is_kept
-                && !ran.text.contains("[peer]")
-                && !ran.text.contains("LEAK"),
-            "{}",
-            ran.text
-        );
-        let lines = [
-            "server",
-            "schema 2",
-            "schema 3",
-            "cached",
-            "test",
-            "after uses_and_returns true",
-            "end true",
+        let Finished {
+            ran,
+            has_kept_directory,
+        } = finish(Run::of_targets(runner, BOTH_TARGETS, filter, "ping"));
+        ran.assert_passed();
+        assert!(!has_kept_directory, "{}", ran.text);
+        ran.assert_not_printed("[peer]");
+        ran.assert_not_printed("LEAK");
+
+        let expected_counts = [
+            ("server", 1),
+            ("schema 2", 1),
+            ("schema 3", 1),
+            ("cached", 0),
+            ("test", 3),
+            ("after uses_and_returns true", 1),
+            ("end true", 1),
         ];
-        assert_eq!(
-            lines.map(|line| count(&ran, line)),
-            [1, 1, 1, 0, 3, 1, 1],
-            "{:?}",
-            ran.record
-        );
+        for (line, count) in expected_counts {
+            assert_eq!(
+                ran.count_records(line),
+                count,
+                "`{line}` in {:?}",
+                ran.record
+            );
+        }
     }
 }
 
 #[test]
 fn a_failure_is_reported_once_and_fails_each_caller() {
     for runner in RUNNERS {
-        let (ran, _) = finish(Run::of_targets(
+        let Finished { ran, .. } = finish(Run::of_targets(
             runner,
-            BOTH,
+            BOTH_TARGETS,
             &["--", "uses_and_panics", "uses_with"],
             "fails",
         ));
-        assert_eq!(["schema", "test"].map(|line| count(&ran, line)), [1, 0]);
-        let has = |text| {
+        assert_eq!(ran.count_records("schema"), 1);
+        assert_eq!(ran.count_records("test"), 0);
+
+        let callers_with = |text| {
             ["uses_and_panics", "uses_with_attribute"]
-                .map(|test| ran.section(test).expect(&ran.text).contains(text))
+                .into_iter()
+                .filter(|test| ran.expect_section(test).contains(text))
+                .count()
         };
-        let [first, second] = has("no such column");
-        assert!(
-            has("the migration has failed") == [true; 2] && first != second,
-            "{}",
-            ran.text
-        );
+        assert_eq!(callers_with("the migration has failed"), 2, "{}", ran.text);
+        assert_eq!(callers_with("no such column"), 1, "{}", ran.text);
     }
 }
 
 #[test]
 fn a_skip_passes_no_plain_test() {
     for (target, passes) in [("functions", false), ("functions_main", true)] {
-        let (ran, _) = finish(Run::start(Runner::Libtest, target, &["uses"], 1, "skips"));
-        assert!(
-            ran.has_passed == passes && ran.text.contains("no database here"),
-            "{}",
-            ran.text
-        );
+        let Finished { ran, .. } =
+            finish(Run::start(Runner::Libtest, target, &["uses"], 1, "skips"));
+        assert_eq!(ran.has_passed, passes, "{}", ran.text);
+        ran.assert_printed("no database here");
     }
 }
 
 #[test]
 fn each_report_has_the_output_and_the_logs_of_the_server() {
-    let (ran, is_kept) = finish(Run::of_targets(Runner::Nextest, BOTH, &["uses"], "wrong"));
+    let Finished {
+        ran,
+        has_kept_directory,
+    } = finish(Run::of_targets(
+        Runner::Nextest,
+        BOTH_TARGETS,
+        &["uses"],
+        "wrong",
+    ));
     for test in ["uses_and_panics", "uses_and_returns", "uses_with_attribute"] {
         assert!(
-            ran.section(test)
-                .expect(&ran.text)
-                .contains("request: the reason"),
+            ran.expect_section(test).contains("request: the reason"),
             "{test}: {}",
             ran.text
         );
         assert_eq!(
-            count(&ran, &format!("after {test} false")),
+            ran.count_records(&format!("after {test} false")),
             1,
             "{:?}",
             ran.record
         );
     }
-    let files = files(&priv_dir().unwrap());
-    assert_eq!(
-        ["server.log", "table"].map(|name| files.iter().filter(|it| it.ends_with(name)).count()),
-        [3, 0]
-    );
-    let is_in_order = |file: &PathBuf| {
+
+    let files = files_under(&priv_dir().unwrap());
+    let files_named = |name| Vec::from_iter(files.iter().filter(|file| file.ends_with(name)));
+    assert_eq!(files_named("server.log").len(), 3);
+    assert_eq!(files_named("table").len(), 0);
+
+    let timelines = files_named("timeline.jsonl");
+    assert_eq!(timelines.len(), 3);
+    for file in timelines {
         let timeline = std::fs::read_to_string(file).unwrap();
-        timeline
-            .split_once(r#""kind":"failure""#)
-            .unwrap()
-            .0
-            .contains("request: the reason")
-    };
-    assert_eq!(
-        Vec::from_iter(
-            files
-                .iter()
-                .filter(|it| it.ends_with("timeline.jsonl"))
-                .map(is_in_order)
-        ),
-        [true; 3]
-    );
-    assert!(is_kept);
+        let (before_failure, _) = timeline.split_once(r#""kind":"failure""#).unwrap();
+        assert!(before_failure.contains("request: the reason"), "{timeline}");
+    }
+    assert!(has_kept_directory);
 }
 
 #[test]
 fn the_output_is_saved_for_a_plain_test_without_a_report() {
-    let (ran, is_kept) = finish(Run::start(
+    let Finished {
+        ran,
+        has_kept_directory,
+    } = finish(Run::start(
         Runner::Libtest,
         "functions",
         &["uses_and_returns"],
         2,
         "wrong",
     ));
-    assert!(is_kept);
+    assert!(has_kept_directory);
     let has_line = |file: &PathBuf| {
         std::fs::read_to_string(file).is_ok_and(|it| it.contains("request: the reason"))
     };
     assert!(
-        files(&priv_dir().unwrap()).iter().any(has_line),
+        files_under(&priv_dir().unwrap()).iter().any(has_line),
         "{}",
         ran.text
     );
@@ -174,23 +174,16 @@ fn the_output_is_saved_for_a_plain_test_without_a_report() {
 
 #[test]
 fn a_crash_heads_the_report_however_the_test_reaches_the_server() {
-    let of_main = [
-        "uses_with_attribute",
-        "local_hook::crashes",
-        "shared_hook::crashes",
-    ]
-    .map(|it| ("functions_main", it));
-    for (target, test) in of_main
-        .into_iter()
-        .chain([("functions", "uses_and_panics")])
-    {
-        let (ran, _) = finish(Run::start(Runner::Libtest, target, &[test], 2, "segv"));
+    for (target, test) in [
+        ("functions_main", "uses_with_attribute"),
+        ("functions_main", "local_hook::crashes"),
+        ("functions_main", "shared_hook::crashes"),
+        ("functions", "uses_and_panics"),
+    ] {
+        let Finished { ran, .. } = finish(Run::start(Runner::Libtest, target, &[test], 2, "segv"));
+        ran.assert_failed();
         assert!(
-            !ran.has_passed
-                && ran
-                    .section(test)
-                    .expect(&ran.text)
-                    .contains(&planted("segv")),
+            ran.expect_section(test).contains(&planted_line("segv")),
             "{}",
             ran.text
         );
@@ -207,12 +200,9 @@ fn an_unnoticed_crash_fails_the_run_in_spite_of_retries() {
             (Runner::Libtest, &[test][..]),
             (Runner::Nextest, &[test, "--retries=1"]),
         ] {
-            let (ran, _) = finish(Run::start(runner, target, filters, 2, "unnoticed"));
-            assert!(
-                !ran.has_passed && ran.text.contains("SIGABRT"),
-                "{}",
-                ran.text
-            );
+            let Finished { ran, .. } = finish(Run::start(runner, target, filters, 2, "unnoticed"));
+            ran.assert_failed();
+            ran.assert_printed("SIGABRT");
         }
     }
 }
@@ -220,39 +210,32 @@ fn an_unnoticed_crash_fails_the_run_in_spite_of_retries() {
 #[test]
 fn a_crash_fails_the_run_if_a_static_hides_the_call() {
     let ran = Run::start(Runner::Libtest, "functions", &["cached"], 1, "").finish();
-    assert!(
-        !ran.has_passed && ran.text.contains("2 passed") && ran.text.contains("SIGABRT"),
-        "{}",
-        ran.text
-    );
+    ran.assert_failed();
+    ran.assert_printed("2 passed");
+    ran.assert_printed("SIGABRT");
 }
 
 #[test]
 fn a_panic_of_the_server_is_a_warning_of_its_user() {
-    for target in BOTH {
-        let (ran, _) = finish(Run::start(
+    for target in BOTH_TARGETS {
+        let Finished { ran, .. } = finish(Run::start(
             Runner::Libtest,
             target,
             &["uses_and_returns", "uses_with"],
             1,
             "warns",
         ));
-        assert!(
-            ran.has_passed && ran.text.matches("warning (panic)").count() == 1,
-            "{}",
-            ran.text
-        );
+        ran.assert_passed();
+        let warnings = ran.text.matches("warning (panic)").count();
+        assert_eq!(warnings, 1, "{}", ran.text);
     }
 }
 
 #[test]
 fn a_cycle_of_calls_times_out() {
     let ran = Run::start(Runner::Libtest, "functions", &["cycle"], 1, "").finish();
-    assert!(
-        ran.has_passed && ran.text.contains("1 passed"),
-        "{}",
-        ran.text
-    );
+    ran.assert_passed();
+    ran.assert_printed("1 passed");
 }
 
 #[test]
@@ -260,16 +243,17 @@ fn a_killed_run_leaves_no_process_and_no_directory() {
     // The shell around the run may end within the half second for which a test outlives its runner.
     peer::allow(peer::Warning::Leak);
     for runner in RUNNERS {
-        for (mode, last) in [("init_hangs", "schema"), ("test_hangs", "test")] {
-            let run = Run::of_targets(runner, BOTH, &["uses_and_panics"], mode);
-            run.recorded(last);
-            send("KILL", run.pid());
-            let (ran, is_kept) = finish(run);
-            assert!(
-                !is_kept && count(&ran, "end") == 1,
-                "{runner:?}, {mode}: {}",
-                ran.text
-            );
+        for (mode, last_step) in [("init_hangs", "schema"), ("test_hangs", "test")] {
+            let run = Run::of_targets(runner, BOTH_TARGETS, &["uses_and_panics"], mode);
+            run.wait_for_record(last_step);
+            send_signal("KILL", run.pid());
+            let Finished {
+                ran,
+                has_kept_directory,
+            } = finish(run);
+            let context = format!("{runner:?}, {mode}: {}", ran.text);
+            assert!(!has_kept_directory, "{context}");
+            assert_eq!(ran.count_records("end"), 1, "{context}");
         }
     }
 }
@@ -284,11 +268,11 @@ fn servers_stop_in_reverse_order_however_the_run_ends() {
         (Runner::Nextest, "stops"),
     ] {
         let runs = [None, Some("TERM"), Some("KILL")].map(|signal| {
-            let mode = signal.map_or("", |_| "test_hangs");
+            let mode = if signal.is_some() { "test_hangs" } else { "" };
             let run = Run::of_targets(runner, &[target], &["stops"], mode);
-            run.recorded("test");
+            run.wait_for_record("test");
             if let Some(signal) = signal {
-                send(signal, run.pid());
+                send_signal(signal, run.pid());
             }
             (signal, run)
         });
@@ -296,7 +280,7 @@ fn servers_stop_in_reverse_order_however_the_run_ends() {
             println!("{runner:?}, {target}, {signal:?}");
             for line in run.record() {
                 if let Some(pid) = line.strip_prefix("start ") {
-                    block_on(eventually(LONG, async || has_ended(pid.parse().unwrap()))).unwrap();
+                    wait_until_ended(&[pid.parse().unwrap()]);
                 }
             }
 
@@ -314,11 +298,9 @@ fn servers_stop_in_reverse_order_however_the_run_ends() {
                 ran.text
             );
             assert_eq!(ran.has_passed, signal.is_none(), "{}", ran.text);
-            assert!(
-                signal.is_some() || !ran.text.contains("[peer]"),
-                "{}",
-                ran.text
-            );
+            if signal.is_none() {
+                ran.assert_not_printed("[peer]");
+            }
         }
     }
 }

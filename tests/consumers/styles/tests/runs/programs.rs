@@ -15,38 +15,32 @@ use crate::run::{Ran, Run, Runner, WORKSPACE, executable, same_build};
 )]
 async fn a_build_with_other_arguments_has_its_own_executable(nodes: Nodes) -> peer::Result {
     let usual = ct_peer!({ program: (peer::cargo_bin("notes")?, ["0"]) }).await?;
-    assert_eq!(
-        [nodes[0].next_line().await?, usual.next_line().await?],
-        ["listening!", "listening"]
-    );
+    assert_eq!(nodes[0].next_line().await?, "listening!");
+    assert_eq!(usual.next_line().await?, "listening");
     Ok(())
 }
 
 #[test]
 fn an_unknown_name_fails_with_the_message_of_cargo() {
     let error = peer::cargo_bin("nots").unwrap_err().to_string();
-    assert!(
-        error.contains("building `nots` failed") && error.contains("no bin target named `nots`"),
-        "{error}"
-    );
+    assert!(error.contains("building `nots` failed"), "{error}");
+    assert!(error.contains("no bin target named `nots`"), "{error}");
 }
 
 #[test]
 fn all_processes_of_a_run_share_one_build() {
-    let (cargo, calls) = (
-        priv_dir().unwrap().join("cargo"),
-        priv_dir().unwrap().join("calls"),
+    // A wrapper of cargo that records the subcommand of each call.
+    let cargo = priv_dir().unwrap().join("cargo");
+    let calls = priv_dir().unwrap().join("calls");
+    let script = format!(
+        "#!/bin/sh\necho \"$1\" >>{}\nexec {} \"$@\"\n",
+        calls.display(),
+        env!("CARGO")
     );
-    fs::write(
-        &cargo,
-        format!(
-            "#!/bin/sh\necho \"$1\" >>{}\nexec {} \"$@\"\n",
-            calls.display(),
-            env!("CARGO")
-        ),
-    )
-    .unwrap();
+    fs::write(&cargo, script).unwrap();
     fs::set_permissions(&cargo, fs::Permissions::from_mode(0o700)).unwrap();
+
+    // This builds the tests before the run.
     executable("failures");
     let variable = format!("CARGO={}", cargo.display());
     let nextest = [
@@ -62,15 +56,11 @@ fn all_processes_of_a_run_share_one_build() {
         "healthy::",
     ];
     let ran = Run::of(&[&nextest, &same_build()[..]].concat(), "").finish();
-    assert!(ran.has_passed, "{}", ran.text);
-    assert_eq!(
-        fs::read_to_string(calls)
-            .unwrap()
-            .lines()
-            .filter(|call| *call == "build")
-            .count(),
-        1
-    );
+    ran.assert_passed();
+
+    let calls = fs::read_to_string(calls).unwrap();
+    let builds = calls.lines().filter(|call| *call == "build").count();
+    assert_eq!(builds, 1, "{calls}");
 }
 
 #[test]
@@ -83,16 +73,13 @@ fn repeated_calls_do_not_suspend_the_timetrap() {
         "",
     )
     .finish();
-    assert!(
-        !ran.has_passed && ran.text.contains("timed out after 300ms"),
-        "{}",
-        ran.text
-    );
+    ran.assert_failed();
+    ran.assert_printed("timed out after 300ms");
 }
 
 /// Links a test executable into an empty target directory. Returns its new path, and the path that
 /// `notes` has there.
-fn moved(tests: &Path) -> (String, PathBuf) {
+fn link_into_empty_target(tests: &Path) -> (String, PathBuf) {
     let profile = priv_dir().unwrap().join("debug");
     let moved = profile.join("deps").join(tests.file_name().unwrap());
     fs::create_dir_all(profile.join("deps")).unwrap();
@@ -100,7 +87,7 @@ fn moved(tests: &Path) -> (String, PathBuf) {
     (moved.to_str().unwrap().to_owned(), profile.join("notes"))
 }
 
-fn without_cargo(tests: &str, filter: &str) -> Ran {
+fn run_without_cargo(tests: &str, filter: &str) -> Ran {
     Run::of(
         &[
             "env",
@@ -118,51 +105,42 @@ fn without_cargo(tests: &str, filter: &str) -> Ran {
 
 #[test]
 fn without_cargo_the_built_executable_is_used() {
-    let (tests, program) = moved(executable("failures"));
-    let ran = without_cargo(&tests, "healthy::plain");
-    assert!(
-        ran.text
-            .contains("build it with `cargo build --workspace --bins` first"),
-        "{}",
-        ran.text
-    );
+    let (tests, program) = link_into_empty_target(executable("failures"));
+    let ran = run_without_cargo(&tests, "healthy::plain");
+    ran.assert_printed("build it with `cargo build --workspace --bins` first");
+
     fs::hard_link(peer::cargo_bin("notes").unwrap(), &program).unwrap();
-    let ran = without_cargo(&tests, "healthy::plain");
-    assert!(ran.has_passed, "{}", ran.text);
+    let ran = run_without_cargo(&tests, "healthy::plain");
+    ran.assert_passed();
+
     // The dep-info file names itself as a source, and is newer than the program.
     let rules = program.with_extension("d");
     fs::write(&rules, format!("notes: {}\n", rules.display())).unwrap();
-    let ran = without_cargo(&tests, "healthy::plain");
-    assert!(
-        ran.text.contains("is older than its source") && !ran.text.contains("peer::cargo_bin"),
-        "{}",
-        ran.text
-    );
+    let ran = run_without_cargo(&tests, "healthy::plain");
+    ran.assert_printed("is older than its source");
+    ran.assert_not_printed("peer::cargo_bin");
 }
 
 #[test]
 fn without_cargo_arguments_are_an_error() {
-    let (tests, program) = moved(&std::env::current_exe().unwrap());
+    let (tests, program) = link_into_empty_target(&std::env::current_exe().unwrap());
     fs::hard_link(peer::cargo_bin("notes").unwrap(), program).unwrap();
-    let ran = without_cargo(&tests, "a_build_leaves_the_executable_of_cargo_alone");
-    assert!(
-        !ran.has_passed && ran.text.contains("`--features loud --quiet` need a build"),
-        "{}",
-        ran.text
-    );
+    let ran = run_without_cargo(&tests, "a_build_leaves_the_executable_of_cargo_alone");
+    ran.assert_failed();
+    ran.assert_printed("`--features loud --quiet` need a build");
 }
 
 #[test]
 fn a_build_leaves_the_executable_of_cargo_alone() {
-    let of_cargo =
+    let read_executable_of_cargo =
         || fs::read(Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("debug/notes")).ok();
-    let before = of_cargo();
+    let before = read_executable_of_cargo();
     // No other test has these arguments, so each call runs cargo.
     for features in ["loud", ""] {
         peer::cargo_bin(("notes", ["--features", features, "--quiet"]))
             .unwrap_or_else(|error| panic!("{error}"));
         assert!(
-            of_cargo() == before,
+            read_executable_of_cargo() == before,
             "the build with `{features}` has replaced the file"
         );
     }
@@ -184,11 +162,8 @@ fn the_build_has_the_features_of_the_run() {
     for runner in [&["test"][..], &["t"], &["nextest", "run"]] {
         let cargo = ["env", "-C", WORKSPACE, env!("CARGO")];
         let ran = Run::of(&[&cargo[..], runner, &same_build(), &test].concat(), "").finish();
-        assert!(
-            ran.has_passed && ran.text.contains(" 1 passed"),
-            "{}",
-            ran.text
-        );
+        ran.assert_passed();
+        ran.assert_printed(" 1 passed");
     }
 }
 
@@ -196,7 +171,7 @@ fn the_build_has_the_features_of_the_run() {
 #[ignore = "run by `the_build_has_the_features_of_the_run`"]
 async fn the_server_is_loud() -> peer::Result {
     let server = ct_peer!({ program: (peer::cargo_bin("notes")?, ["0"]) }).await?;
-    assert_eq!([server.next_line().await?], ["listening!"]);
+    assert_eq!(server.next_line().await?, "listening!");
     Ok(())
 }
 
@@ -221,8 +196,10 @@ async fn a_missing_program_that_the_workspace_has_gets_a_hint() {
 
 #[test]
 fn an_executable_that_is_older_than_its_sources_is_a_warning() {
+    // A target directory as cargo leaves it, whose dep-info file names one source.
     let target = priv_dir().unwrap();
-    let (program, source) = (target.join("debug/notes"), target.join("main.rs"));
+    let program = target.join("debug/notes");
+    let source = target.join("main.rs");
     fs::create_dir(target.join("debug")).unwrap();
     fs::write(target.join(".rustc_info.json"), "{}").unwrap();
     fs::write(
@@ -231,6 +208,7 @@ fn an_executable_that_is_older_than_its_sources_is_a_warning() {
     )
     .unwrap();
     std::os::unix::fs::symlink(peer::cargo_bin("notes").unwrap(), &program).unwrap();
+
     let variable = format!("STYLES_SERVER={}", program.display());
     let tests = [
         "env",
@@ -240,12 +218,10 @@ fn an_executable_that_is_older_than_its_sources_is_a_warning() {
         "others::pings",
     ];
     let fresh = Run::of(&tests, "").finish();
-    assert!(fresh.has_passed, "{}", fresh.text);
+    fresh.assert_passed();
+
     fs::write(&source, "").unwrap();
     let stale = Run::of(&tests, "").finish();
-    assert!(
-        !stale.has_passed && stale.text.contains("is older than its source"),
-        "{}",
-        stale.text
-    );
+    stale.assert_failed();
+    stale.assert_printed("is older than its source");
 }

@@ -41,33 +41,31 @@ pub fn same_build() -> Vec<&'static str> {
 }
 
 /// The executable of each target.
-static BUILT: LazyLock<HashMap<&str, PathBuf>> = LazyLock::new(|| {
+static EXECUTABLES: LazyLock<HashMap<&str, PathBuf>> = LazyLock::new(build_targets);
+
+fn build_targets() -> HashMap<&'static str, PathBuf> {
     peer::cargo_bin("notes").unwrap();
-    let mut cargo = Command::new(env!("CARGO"));
-    cargo
+    let output = Command::new(env!("CARGO"))
         .current_dir(WORKSPACE)
         .args(["test", "--no-run"])
-        .args(same_build());
-    let built = cargo
-        .args(TARGETS.map(|it| format!("--test={it}")))
-        .output();
-    let text = String::from_utf8(built.unwrap().stderr).unwrap();
-    let path = |target| {
-        Some(
-            text.split_once(&format!("Executable tests/{target}.rs ("))?
-                .1
-                .split_once(")\n")?
-                .0,
-        )
-    };
-    let workspace = Path::new(WORKSPACE);
-    TARGETS
-        .map(|target| (target, workspace.join(path(target).expect(&text))))
-        .into()
-});
+        .args(same_build())
+        .args(TARGETS.map(|target| format!("--test={target}")))
+        .output()
+        .unwrap();
+    let messages = String::from_utf8(output.stderr).unwrap();
+
+    let mut executables = HashMap::new();
+    for target in TARGETS {
+        let label = format!("Executable tests/{target}.rs (");
+        let (_, rest) = messages.split_once(&label).expect(&messages);
+        let (path, _) = rest.split_once(")\n").expect(&messages);
+        executables.insert(target, Path::new(WORKSPACE).join(path));
+    }
+    executables
+}
 
 pub fn executable(target: &str) -> &'static Path {
-    &BUILT[target]
+    &EXECUTABLES[target]
 }
 
 /// A run keeps a processor busy, and its tests have time limits. So only three tests start runs at
@@ -78,37 +76,36 @@ fn wait_for_turn() {
     TURN.with(|_| ());
 }
 
+/// A run of tests that has started.
 pub struct Run {
     pub shell: Peer,
+    /// The file to which the tests and hooks of the run append their steps.
     record: PathBuf,
 }
 
+/// A run that has ended.
 pub struct Ran {
     pub has_passed: bool,
+    /// What the run has printed, on both streams.
     pub text: String,
+    /// The lines that its tests and hooks have recorded.
     pub record: Vec<String>,
 }
 
 impl Run {
-    /// Starts the tests of `target` that match `filters`, on this many threads.
+    /// Starts the tests of `target` that match `filters`, on this many threads. They read `mode`
+    /// from `STYLES_MODE`, and it tells them how to fail.
     pub fn start(runner: Runner, target: &str, filters: &[&str], threads: u32, mode: &str) -> Self {
-        let (program, threads) = (executable(target), format!("--test-threads={threads}"));
+        let program = executable(target);
+        let threads = format!("--test-threads={threads}");
         let command = match runner {
             Runner::Libtest => vec![program.to_str().unwrap(), &threads],
             Runner::Nextest => {
-                let options = [
-                    "--no-fail-fast",
-                    "--no-output-indent",
-                    &threads,
-                    "--test",
-                    target,
-                ];
-                [
-                    &["env", "-C", WORKSPACE, env!("CARGO"), "nextest", "run"],
-                    &same_build()[..],
-                    &options,
-                ]
-                .concat()
+                let mut command = vec!["env", "-C", WORKSPACE, env!("CARGO"), "nextest", "run"];
+                command.extend(same_build());
+                command.extend(["--no-fail-fast", "--no-output-indent", &threads]);
+                command.extend(["--test", target]);
+                command
             }
         };
         Self::with_server(&command, filters, mode)
@@ -116,7 +113,7 @@ impl Run {
 
     /// Lets cargo or nextest run several targets, on two threads.
     pub fn of_targets(runner: Runner, targets: &[&str], filters: &[&str], mode: &str) -> Self {
-        LazyLock::force(&BUILT);
+        LazyLock::force(&EXECUTABLES);
         let mut command = vec!["env", "-C", WORKSPACE, "RUST_TEST_THREADS=2", env!("CARGO")];
         command.extend(match runner {
             Runner::Libtest => &["test", "--no-fail-fast"][..],
@@ -142,31 +139,32 @@ impl Run {
         Self::of(&[&["env", &server], command, filters].concat(), mode)
     }
 
+    /// Starts any command that runs tests.
     pub fn of(command: &[&str], mode: &str) -> Self {
         wait_for_turn();
         // The shell ends when no process has the output of the runner open. If the runner itself
         // were the peer, its end would also end the processes that it has left.
         let script =
             r#"{ "$@" 2>&1 & echo $! >"$STYLES_RECORD.pid"; wait $!; echo "status $?"; } | cat"#;
-        let options = StartOptions::new()
-            .program(("sh", ["-c", script, "sh"]))
-            .args(command.to_vec());
+
         let folder = priv_dir().unwrap().join(peer::random_name(None));
         std::fs::create_dir(&folder).unwrap();
         let record = folder.join("record");
-        let options = options
+
+        let mut options = StartOptions::new()
+            .program(("sh", ["-c", script, "sh"]))
+            .args(command.to_vec())
             .env_var("STYLES_RECORD", &record)
             .env_var("STYLES_MODE", mode)
-            .env_var("PEER_DUMP_DIR", &folder);
-        let removed = ["RUST_BACKTRACE", "PEER_FAIL_ON_SKIP", "GITHUB_STEP_SUMMARY"];
-        let options = removed
-            .into_iter()
-            .fold(options, |options, name| options.env_var(name, None::<&str>));
-        peer::allow(peer::Warning::Panic);
-        Self {
-            shell: block_on(ct_peer!(options.crashes(peer::Crashes::Ignore))).unwrap(),
-            record,
+            .env_var("PEER_DUMP_DIR", &folder)
+            .crashes(peer::Crashes::Ignore);
+        for name in ["RUST_BACKTRACE", "PEER_FAIL_ON_SKIP", "GITHUB_STEP_SUMMARY"] {
+            options = options.env_var(name, None::<&str>);
         }
+
+        peer::allow(peer::Warning::Panic);
+        let shell = block_on(ct_peer!(options)).unwrap();
+        Self { shell, record }
     }
 
     /// The pid of the test executable, or of nextest.
@@ -190,7 +188,7 @@ impl Run {
     }
 
     /// Waits for a recorded line that begins with `word`, and returns its numbers.
-    pub fn recorded(&self, word: &str) -> Vec<u32> {
+    pub fn wait_for_record(&self, word: &str) -> Vec<u32> {
         let line = block_on(eventually(LONG, async || {
             self.record()
                 .into_iter()
@@ -219,28 +217,78 @@ impl Run {
 }
 
 impl Ran {
+    #[track_caller]
+    pub fn assert_passed(&self) {
+        assert!(self.has_passed, "the run has failed:\n{}", self.text);
+    }
+
+    #[track_caller]
+    pub fn assert_failed(&self) {
+        assert!(!self.has_passed, "the run has passed:\n{}", self.text);
+    }
+
+    #[track_caller]
+    pub fn assert_printed(&self, part: &str) {
+        assert!(
+            self.text.contains(part),
+            "`{part}` is missing in:\n{}",
+            self.text
+        );
+    }
+
+    #[track_caller]
+    pub fn assert_not_printed(&self, part: &str) {
+        assert!(!self.text.contains(part), "`{part}` is in:\n{}", self.text);
+    }
+
+    /// What the runner shows about a test that must have failed.
+    #[track_caller]
+    pub fn expect_section(&self, test: &str) -> &str {
+        let Some(section) = self.section(test) else {
+            panic!("{test} has no section:\n{}", self.text);
+        };
+        section
+    }
+
     /// What the runner shows about a failed test, or `None` if it shows nothing.
     pub fn section(&self, test: &str) -> Option<&str> {
-        let of_nextest = self
-            .text
-            .split("        FAIL [")
-            .skip(1)
-            .find(|it| it.lines().next().unwrap().ends_with(&format!(" {test}")));
-        let of_libtest = || {
-            // A report after the summary has more than the captured output.
-            let headings = [
-                format!("---- {test} ----\n"),
-                format!("---- {test} stdout ----\n"),
-            ];
-            let section = headings
-                .iter()
-                .find_map(|heading| self.text.split_once(heading))?
-                .1;
-            section.split("\n---- ").next()
-        };
-        of_nextest
-            .map(|it| it.split("        PASS [").next().unwrap())
-            .or_else(of_libtest)
+        self.nextest_section(test)
+            .or_else(|| self.libtest_section(test))
+    }
+
+    fn nextest_section(&self, test: &str) -> Option<&str> {
+        let name = format!(" {test}");
+        let mut failures = self.text.split("        FAIL [").skip(1);
+        let failure = failures.find(|failure| failure.lines().next().unwrap().ends_with(&name))?;
+        failure.split("        PASS [").next()
+    }
+
+    fn libtest_section(&self, test: &str) -> Option<&str> {
+        // A report after the summary has more than the captured output.
+        let headings = [
+            format!("---- {test} ----\n"),
+            format!("---- {test} stdout ----\n"),
+        ];
+        let (_, rest) = headings
+            .iter()
+            .find_map(|heading| self.text.split_once(heading))?;
+        rest.split("\n---- ").next()
+    }
+
+    /// How many recorded lines begin with `prefix`.
+    pub fn count_records(&self, prefix: &str) -> usize {
+        self.record
+            .iter()
+            .filter(|line| line.starts_with(prefix))
+            .count()
+    }
+
+    /// How many recorded lines have `step` as their first word.
+    pub fn count_steps(&self, step: &str) -> usize {
+        self.steps()
+            .into_iter()
+            .filter(|word| *word == step)
+            .count()
     }
 
     /// The first word of each recorded line.
@@ -255,28 +303,37 @@ impl Ran {
 impl Drop for Ran {
     /// Removes the directories that the failed tests have kept.
     fn drop(&mut self) {
-        let kept = self
-            .text
-            .lines()
-            .filter_map(|line| Some(line.split_once(" directory: ")?.1));
-        kept.for_each(|directory| drop(std::fs::remove_dir_all(directory)));
+        for line in self.text.lines() {
+            if let Some((_, directory)) = line.split_once(" directory: ") {
+                let _ = std::fs::remove_dir_all(directory); // Several lines may name it.
+            }
+        }
     }
 }
 
 /// The source location of a planted bug, without its column.
-pub fn planted(bug: &str) -> String {
-    let line = include_str!("../../server/src/main.rs")
+pub fn planted_line(bug: &str) -> String {
+    let marker = format!("// planted: {bug}");
+    let index = include_str!("../../server/src/main.rs")
         .lines()
-        .position(|it| it.ends_with(&format!("// planted: {bug}")));
-    format!("server/src/main.rs:{}:", line.unwrap() + 1)
+        .position(|line| line.ends_with(&marker))
+        .unwrap();
+    format!("server/src/main.rs:{}:", index + 1)
 }
 
-pub fn send(signal: &str, pid: u32) {
-    assert!(
-        Command::new("sh")
-            .args(["-c", &format!("kill -{signal} {pid}")])
-            .status()
-            .unwrap()
-            .success()
-    );
+pub fn send_signal(signal: &str, pid: u32) {
+    let command = format!("kill -{signal} {pid}");
+    let status = Command::new("sh").args(["-c", &command]).status().unwrap();
+    assert!(status.success(), "`{command}` has failed");
+}
+
+fn has_ended(pid: u32) -> bool {
+    // Nothing reaps an orphan in some containers.
+    std::fs::read_to_string(format!("/proc/{pid}/stat")).map_or(true, |stat| stat.contains(") Z "))
+}
+
+/// Waits until all these processes have ended.
+pub fn wait_until_ended(pids: &[u32]) {
+    let have_ended = async || pids.iter().all(|pid| has_ended(*pid));
+    block_on(eventually(LONG, have_ended)).unwrap();
 }

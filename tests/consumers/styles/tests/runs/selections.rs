@@ -25,74 +25,63 @@ const SELECTIONS: [(Runner, &str, &[usize]); 15] = [
     (Nextest, "--partition count:2/2 --retries 1", &[1]),
 ];
 
-fn run(runner: Runner, selection: &str, threads: u32, mode: &str) -> Ran {
+fn run_selection(runner: Runner, selection: &str, threads: u32, mode: &str) -> Ran {
     let config = peer::priv_dir().unwrap().join("nextest.toml");
     std::fs::write(&config, "[profile.default]\ndefault-filter = 'test(get)'\n").unwrap();
-    let words = selection.split_whitespace().map(|it| {
-        if it == "DEFAULT_FILTER" {
-            config.to_str().unwrap()
-        } else {
-            it
-        }
-    });
+    let arguments: Vec<&str> = selection
+        .split_whitespace()
+        .map(|word| match word {
+            "DEFAULT_FILTER" => config.to_str().unwrap(),
+            _ => word,
+        })
+        .collect();
+
     println!("{runner:?} {selection}");
-    Run::start(
-        runner,
-        "selected",
-        &words.collect::<Vec<_>>(),
-        threads,
-        mode,
-    )
-    .finish()
+    Run::start(runner, "selected", &arguments, threads, mode).finish()
 }
 
 #[test]
 fn a_healthy_fixture_opens_once_wherever_the_selection_is_known() {
-    for (runner, selection, fixtures) in SELECTIONS {
-        let ran = run(runner, selection, 1, "");
-        let steps = fixtures
-            .iter()
-            .flat_map(|tests| [&["init"][..], &["test"].repeat(*tests), &["drop"]].concat());
-        assert!(
-            ran.has_passed && steps.eq(ran.steps()),
-            "{:?}\n{}",
-            ran.steps(),
-            ran.text
-        );
+    for (runner, selection, tests_per_fixture) in SELECTIONS {
+        let ran = run_selection(runner, selection, 1, "");
+        ran.assert_passed();
+
+        let mut expected = Vec::new();
+        for &tests in tests_per_fixture {
+            expected.push("init");
+            expected.extend(["test"].repeat(tests));
+            expected.push("drop");
+        }
+        assert_eq!(ran.steps(), expected, "{}", ran.text);
     }
 }
 
-fn fails_each_run(mode: &str, evidence: &str) {
-    for (runner, selection, fixtures) in SELECTIONS {
-        let ran = run(runner, selection, 2, mode);
-        let tests = ran
-            .steps()
-            .into_iter()
-            .filter(|step| *step == "test")
-            .count();
-        assert!(
-            !ran.has_passed && ran.text.contains(evidence) && tests >= fixtures.iter().sum(),
-            "{}",
-            ran.text
-        );
+fn assert_each_selection_fails(mode: &str, evidence: &str) {
+    for (runner, selection, tests_per_fixture) in SELECTIONS {
+        let ran = run_selection(runner, selection, 2, mode);
+        ran.assert_failed();
+        ran.assert_printed(evidence);
+
+        let selected_tests: usize = tests_per_fixture.iter().sum();
+        assert!(ran.count_steps("test") >= selected_tests, "{}", ran.text);
     }
 }
 
 #[test]
 fn a_crash_after_the_last_reply_fails_each_run() {
-    fails_each_run("serving", &Reason::Killed(6).to_string());
-    let ran = run(Libtest, "put", 1, "serving");
-    assert!(ran.text.contains("0 passed; 1 failed"), "{}", ran.text);
+    assert_each_selection_fails("serving", &Reason::Killed(6).to_string());
+    let ran = run_selection(Libtest, "put", 1, "serving");
+    ran.assert_printed("0 passed; 1 failed");
 }
 
 #[test]
 fn a_crash_in_the_stop_fails_each_run() {
-    fails_each_run("stop", &Reason::Killed(11).to_string());
+    assert_each_selection_fails("stop", &Reason::Killed(11).to_string());
 }
 
 #[test]
 fn a_failed_end_hook_fails_each_run() {
-    fails_each_run("end", "the cleanup has failed");
+    assert_each_selection_fails("end", "the cleanup has failed");
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! Hooks under stock libtest, and shared fixtures under every runner.
 
-use crate::run::{Ran, Run, Runner, planted};
+use crate::run::{Ran, Run, Runner, planted_line};
 
 /// Each way to run a group once: by its runner, its target and its module.
-const ONCE: [(Runner, &str, &str); 5] = [
+const WAYS: [(Runner, &str, &str); 5] = [
     (Runner::Libtest, "hooks", "local"),
     (Runner::Libtest, "hooks", "shared"),
     (Runner::Libtest, "hooks_main", "shared"),
@@ -11,25 +11,27 @@ const ONCE: [(Runner, &str, &str); 5] = [
     (Runner::Nextest, "hooks_main", "shared"),
 ];
 
+/// The ways whose group is shared.
+fn shared_ways() -> impl Iterator<Item = (Runner, &'static str, &'static str)> {
+    WAYS.into_iter().filter(|(_, _, group)| *group == "shared")
+}
+
 /// Only these words tell, under every runner, that the crash of a fixture has failed the run.
 const UNEXPECTED_CRASH: &str = "crashed, which no test expected";
 
-fn all(threads: u32, mode: &str, check: impl Fn(&Ran, &str)) {
-    for (runner, target, group) in ONCE {
+/// Runs a group in each way, and asserts that it has started one server and left none. Then passes
+/// the run and the name of the group to `check`.
+fn in_each_way(threads: u32, mode: &str, check: impl Fn(&Ran, &str)) {
+    for (runner, target, group) in WAYS {
         println!("{runner:?}, {target}, {group}");
         let ran = Run::start(runner, target, &[group], threads, mode).finish();
-        assert_eq!(
-            ran.steps().iter().filter(|step| **step == "init").count(),
-            1,
-            "{}",
-            ran.text
-        );
-        assert!(is_gone(server(&ran)), "{}", ran.text);
+        assert_eq!(ran.count_steps("init"), 1, "{}", ran.text);
+        assert!(is_gone(server_pid(&ran)), "{}", ran.text);
         check(&ran, group);
     }
 }
 
-fn server(ran: &Ran) -> &str {
+fn server_pid(ran: &Ran) -> &str {
     ran.record[0].split(' ').nth(1).unwrap()
 }
 
@@ -39,24 +41,22 @@ fn is_gone(pid: &str) -> bool {
 
 #[test]
 fn the_hooks_run_once_around_all_tests() {
-    all(3, "", |ran, _| {
-        assert!(ran.has_passed, "{}", ran.text);
+    in_each_way(3, "", |ran, _| {
+        ran.assert_passed();
         assert_eq!(ran.steps(), ["init", "test", "test", "end"]);
-        assert!(
-            ran.record
-                .iter()
-                .all(|line| line.split(' ').nth(1) == Some(server(ran))),
-            "{:?}",
-            ran.record
-        );
+        for line in &ran.record {
+            let pid = line.split(' ').nth(1);
+            assert_eq!(pid, Some(server_pid(ran)), "{:?}", ran.record);
+        }
     });
 }
 
 #[test]
 fn the_end_hook_also_runs_if_a_filter_leaves_tests_out() {
-    for (runner, target, group) in ONCE {
+    for (runner, target, group) in WAYS {
         let ran = Run::start(runner, target, &[&format!("{group}::b")], 1, "").finish();
-        assert!(ran.has_passed && is_gone(server(&ran)), "{}", ran.text);
+        ran.assert_passed();
+        assert!(is_gone(server_pid(&ran)), "{}", ran.text);
         assert_eq!(ran.steps(), ["init", "test", "end"]);
     }
 }
@@ -69,15 +69,13 @@ fn a_group_that_is_not_shared_has_its_hooks_in_each_process_of_nextest() {
 
 #[test]
 fn a_failed_init_is_reported_once_and_no_test_passes() {
-    all(3, "init_fails", |ran, group| {
-        let has_passed = |line: &str| {
+    in_each_way(3, "init_fails", |ran, group| {
+        let reports_a_pass = |line: &str| {
             line.contains(&format!("{group}::")) && (line.ends_with("ok") || line.contains("PASS"))
         };
-        assert!(
-            !ran.has_passed && ran.steps() == ["init"] && !ran.text.lines().any(has_passed),
-            "{}",
-            ran.text
-        );
+        ran.assert_failed();
+        assert_eq!(ran.steps(), ["init"], "{}", ran.text);
+        assert!(!ran.text.lines().any(reports_a_pass), "{}", ran.text);
         assert_eq!(
             ran.text.matches("\n  the migration has failed\n").count(),
             1,
@@ -89,32 +87,26 @@ fn a_failed_init_is_reported_once_and_no_test_passes() {
 
 #[test]
 fn an_init_that_skips_fails_nothing() {
-    all(3, "init_skips", |ran, _| {
-        assert!(
-            ran.has_passed && ran.text.contains("no database here"),
-            "{}",
-            ran.text
-        )
+    in_each_way(3, "init_skips", |ran, _| {
+        ran.assert_passed();
+        ran.assert_printed("no database here");
     });
 }
 
 #[test]
 fn a_failed_end_hook_fails_the_run() {
-    all(3, "end_fails", |ran, _| {
-        assert!(
-            !ran.has_passed && ran.text.contains("the cleanup has failed"),
-            "{}",
-            ran.text
-        )
+    in_each_way(3, "end_fails", |ran, _| {
+        ran.assert_failed();
+        ran.assert_printed("the cleanup has failed");
     });
 }
 
 #[test]
 fn a_failed_end_hook_is_reported_if_a_filter_leaves_tests_out() {
-    for (runner, target, group) in ONCE {
+    for (runner, target, group) in WAYS {
         let ran = Run::start(runner, target, &[&format!("{group}::b")], 1, "end_fails").finish();
-        assert!(ran.text.contains("the cleanup has failed"), "{}", ran.text);
-        assert!(!ran.has_passed, "{}", ran.text);
+        ran.assert_printed("the cleanup has failed");
+        ran.assert_failed();
     }
 }
 
@@ -128,16 +120,9 @@ fn a_failed_end_hook_fails_the_run_despite_retries() {
         "end_fails",
     )
     .finish();
-    assert!(
-        !ran.has_passed && ran.steps() == ["init", "test", "test", "end"],
-        "{}",
-        ran.text
-    );
-    assert!(
-        ran.text.contains("it fails because of the shared hook"),
-        "{}",
-        ran.text
-    );
+    ran.assert_failed();
+    assert_eq!(ran.steps(), ["init", "test", "test", "end"], "{}", ran.text);
+    ran.assert_printed("it fails because of the shared hook");
 }
 
 #[test]
@@ -151,8 +136,7 @@ fn the_death_of_the_host_fails_the_later_tests() {
     )
     .finish();
     assert!(
-        ran.section("groups::shared::b")
-            .expect(&ran.text)
+        ran.expect_section("groups::shared::b")
             .contains("has ended or does not answer"),
         "{}",
         ran.text
@@ -162,92 +146,64 @@ fn the_death_of_the_host_fails_the_later_tests() {
 
 #[test]
 fn a_guard_in_the_init_hook_excuses_no_crash() {
-    for (runner, target, group) in ONCE {
-        let ran = Run::start(
-            runner,
-            target,
-            &[&format!("guarded_{}", &group[..1])],
-            1,
-            "",
-        )
-        .finish();
-        assert!(
-            !ran.has_passed && ran.text.contains(UNEXPECTED_CRASH),
-            "{}",
-            ran.text
-        );
+    for (runner, target, group) in WAYS {
+        let filter = format!("guarded_{}", &group[..1]);
+        let ran = Run::start(runner, target, &[&filter], 1, "").finish();
+        ran.assert_failed();
+        ran.assert_printed(UNEXPECTED_CRASH);
     }
 }
 
 #[test]
 fn the_only_user_of_a_shared_server_may_ignore_its_crash() {
-    for (runner, target, _) in &ONCE[1..] {
-        let ran = Run::start(*runner, target, &["crashing"], 1, "").finish();
-        assert!(ran.has_passed, "{}", ran.text);
+    for (runner, target, _) in shared_ways() {
+        let ran = Run::start(runner, target, &["crashing"], 1, "").finish();
+        ran.assert_passed();
     }
 }
 
 #[test]
 fn a_crash_heads_the_report_of_the_test_that_it_broke() {
-    all(1, "segv", |ran, group| {
-        let section = ran
-            .section(&format!("groups::{group}::b"))
-            .expect(&ran.text);
-        let cause = section
+    in_each_way(1, "segv", |ran, group| {
+        let section = ran.expect_section(&format!("groups::{group}::b"));
+        let (cause, _) = section
             .split_once(&format!("test `groups::{group}::b`"))
-            .expect(section)
-            .0;
-        assert!(
-            !ran.has_passed && cause.contains(&planted("segv")),
-            "{}",
-            ran.text
-        );
+            .expect(section);
+        ran.assert_failed();
+        assert!(cause.contains(&planted_line("segv")), "{}", ran.text);
     });
 }
 
 #[test]
 fn a_crash_that_no_test_notices_fails_the_run_despite_retries() {
-    for (runner, target, group) in ONCE {
-        let filters = [
-            &format!("{group}::a"),
-            &format!("{group}::b"),
-            "--retries=1",
-        ];
-        let ran = Run::start(
-            runner,
-            target,
-            &filters[..if runner == Runner::Nextest { 3 } else { 2 }],
-            1,
-            "unnoticed",
-        )
-        .finish();
-        assert!(
-            !ran.has_passed && ran.text.contains(UNEXPECTED_CRASH),
-            "{}",
-            ran.text
-        );
+    for (runner, target, group) in WAYS {
+        let tests = [format!("{group}::a"), format!("{group}::b")];
+        let mut arguments: Vec<&str> = tests.iter().map(String::as_str).collect();
+        if runner == Runner::Nextest {
+            arguments.push("--retries=1");
+        }
+
+        let ran = Run::start(runner, target, &arguments, 1, "unnoticed").finish();
+        ran.assert_failed();
+        ran.assert_printed(UNEXPECTED_CRASH);
     }
 }
 
 #[test]
 fn a_deadlock_of_a_shared_server_is_diagnosed() {
-    all(1, "deadlock", |ran, group| {
-        let section = ran
-            .section(&format!("groups::{group}::a"))
-            .expect(&ran.text);
-        assert!(
-            section.contains(&planted("deadlock")) && section.contains("request: deadlock"),
-            "{section}"
-        );
+    in_each_way(1, "deadlock", |ran, group| {
+        let section = ran.expect_section(&format!("groups::{group}::a"));
+        assert!(section.contains(&planted_line("deadlock")), "{section}");
+        assert!(section.contains("request: deadlock"), "{section}");
     });
 }
 
 #[test]
 fn a_nested_group_takes_the_fixture_around_it_and_ends_first() {
-    for (runner, target, _) in &ONCE[1..] {
+    for (runner, target, _) in shared_ways() {
         for filter in ["outer::", "outer::inner::b"] {
-            let ran = Run::start(*runner, target, &[filter], 2, "").finish();
-            assert!(ran.has_passed, "{}", ran.text);
+            let ran = Run::start(runner, target, &[filter], 2, "").finish();
+            ran.assert_passed();
             assert_eq!(ran.steps(), ["init", "inner", "test", "inner_end", "end"]);
         }
     }
@@ -255,36 +211,35 @@ fn a_nested_group_takes_the_fixture_around_it_and_ends_first() {
 
 #[test]
 fn a_nested_group_that_skips_does_not_keep_the_group_around_it_open() {
-    for (runner, target, _) in &ONCE[1..] {
-        let ran = Run::start(*runner, target, &["optional::"], 1, "").finish();
-        assert!(
-            !ran.has_passed && ran.text.contains("the cleanup has failed"),
-            "{}",
-            ran.text
-        );
+    for (runner, target, _) in shared_ways() {
+        let ran = Run::start(runner, target, &["optional::"], 1, "").finish();
+        ran.assert_failed();
+        ran.assert_printed("the cleanup has failed");
     }
 }
 
 #[test]
 fn the_warnings_that_an_init_hook_allows_are_allowed_in_its_tests() {
-    for (runner, target, _) in &ONCE[1..] {
-        let ran = Run::start(*runner, target, &["allowing::"], 1, "").finish();
-        assert!(
-            ran.has_passed && ran.text.contains("1 passed"),
-            "{}",
-            ran.text
-        );
+    for (runner, target, _) in shared_ways() {
+        let ran = Run::start(runner, target, &["allowing::"], 1, "").finish();
+        ran.assert_passed();
+        ran.assert_printed("1 passed");
     }
 }
 
 #[test]
 fn two_runs_share_nothing() {
-    for (runner, target, group) in [ONCE[1], ONCE[3]] {
+    for (runner, target, group) in [
+        (Runner::Libtest, "hooks", "shared"),
+        (Runner::Nextest, "hooks", "shared"),
+    ] {
         let first = Run::start(runner, target, &[group], 1, "test_hangs");
-        let server_of_first = first.recorded("test")[0];
+        let server_of_first = first.wait_for_record("test")[0];
         let second = Run::start(runner, target, &[group], 1, "").finish();
-        assert!(
-            second.has_passed && server(&second) != server_of_first.to_string(),
+        second.assert_passed();
+        assert_ne!(
+            server_pid(&second),
+            server_of_first.to_string(),
             "{}",
             second.text
         );

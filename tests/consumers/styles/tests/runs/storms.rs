@@ -1,60 +1,53 @@
 //! No process of a shared fixture survives its run, whichever process is killed, and when.
 
-use peer::block_on;
-use peer::prelude::*;
+use std::process::Command;
 
-use crate::run::{LONG, RUNNERS, Run, send};
-
-pub fn has_ended(pid: u32) -> bool {
-    // Nothing reaps an orphan in some containers.
-    std::fs::read_to_string(format!("/proc/{pid}/stat")).map_or(true, |stat| stat.contains(") Z "))
-}
+use crate::run::{RUNNERS, Run, send_signal, wait_until_ended};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Victim {
     Runner,
+    /// The process that runs the shared hooks.
     Host,
     Both,
 }
 
 #[test]
 fn nothing_survives() {
+    let kills = [
+        (Victim::Runner, "KILL"),
+        (Victim::Runner, "TERM"),
+        (Victim::Host, "KILL"),
+        (Victim::Both, "KILL"),
+    ];
     for runner in RUNNERS {
-        for (mode, last) in [("init_hangs", "init"), ("test_hangs", "test")] {
-            let cells = [
-                (Victim::Runner, "KILL"),
-                (Victim::Runner, "TERM"),
-                (Victim::Host, "KILL"),
-                (Victim::Both, "KILL"),
-            ];
-            let runs =
-                cells.map(|cell| (cell, Run::start(runner, "hooks", &["shared::a"], 1, mode)));
-            for ((victim, signal), run) in runs {
+        for (mode, last_step) in [("init_hangs", "init"), ("test_hangs", "test")] {
+            // The runs start together, to save time.
+            let runs = kills.map(|_| Run::start(runner, "hooks", &["shared::a"], 1, mode));
+            for ((victim, signal), run) in kills.into_iter().zip(runs) {
                 println!("{runner:?}, {mode}, {signal} of {victim:?}");
-                run.recorded(last);
-                let [server, host] = run.recorded("init")[..] else {
+                run.wait_for_record(last_step);
+                let [server, host] = run.wait_for_record("init")[..] else {
                     panic!("{:?}", run.record())
                 };
+
                 if victim != Victim::Host {
-                    send(signal, run.pid());
+                    send_signal(signal, run.pid());
                 }
-                // After the kill of the runner, the host may have ended already.
-                let _ = std::process::Command::new("sh")
-                    .args([
-                        "-c",
-                        &format!("[ {victim:?} = Runner ] || kill -KILL {host}"),
-                    ])
-                    .output();
-                block_on(eventually(LONG, async || {
-                    has_ended(server) && has_ended(host)
-                }))
-                .unwrap();
-                let has_end = run.record().iter().any(|line| line.starts_with("end"));
-                assert!(
-                    victim != Victim::Runner || has_end == (last == "test"),
-                    "{:?}",
-                    run.record()
-                );
+                if victim != Victim::Runner {
+                    // After the kill of the runner, the host may have ended already.
+                    let _ = Command::new("sh")
+                        .args(["-c", &format!("kill -KILL {host}")])
+                        .output();
+                }
+                wait_until_ended(&[server, host]);
+
+                if victim == Victim::Runner {
+                    let record = run.record();
+                    let has_run_end_hook = record.iter().any(|line| line.starts_with("end"));
+                    let has_finished_init = last_step == "test";
+                    assert_eq!(has_run_end_hook, has_finished_init, "{record:?}");
+                }
             }
         }
     }

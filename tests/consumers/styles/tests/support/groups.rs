@@ -17,7 +17,8 @@ struct Notes {
 
 impl Notes {
     fn start() -> peer::Result<Self> {
-        let (server, prepared) = (Server::start(Guard::None, &[]), priv_dir()?.join("data"));
+        let server = Server::start(Guard::None, &[]);
+        let prepared = priv_dir()?.join("data");
         std::fs::create_dir_all(prepared.join("empty"))?;
         record(&format!(
             "init {} {}",
@@ -91,8 +92,8 @@ macro_rules! group {
                     "deadlock" => drop(support::ask(&notes.address, "deadlock")?),
                     "host_dies" => notes.kill_host()?,
                     "test_hangs" => loop {
- std::thread::park();
-},
+                        std::thread::park();
+                    },
                     _ => {}
                 }
                 Ok(())
