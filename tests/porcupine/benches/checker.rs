@@ -17,7 +17,7 @@ use peer::history::{
 use porcupine_rs::CheckResult;
 use second_opinion::{Event, Register, Simulated, Simulation, Text, for_peer, for_porcupine};
 
-/// For each checker and history.
+/// The time limit for one checker and one history.
 const LIMIT: Duration = Duration::from_secs(5);
 const LARGE: Simulation = Simulation {
     seed: 1,
@@ -29,6 +29,7 @@ const LARGE: Simulation = Simulation {
     wrong: 0.0,
 };
 
+/// One line of the results: the total times of both checkers for some histories.
 #[derive(Default)]
 struct Row {
     histories: usize,
@@ -43,16 +44,18 @@ impl Row {
         C: Checker<Input: Sync, Output: Sync>,
         M: Model<Input = C::Input, Output = C::Output> + Debug + Send + Sync,
     {
-        let (ours, theirs) = (
-            for_peer::<C, M>(events).time_limit(LIMIT),
-            for_porcupine(events),
-        );
-        let ours = timed(&mut self.ours, || ours.verdict());
+        let history = for_peer::<C, M>(events).time_limit(LIMIT);
+        let operations = for_porcupine(events);
+
+        let ours = timed(&mut self.ours, || history.verdict());
         let theirs = timed(&mut self.theirs, || {
-            porcupine_rs::check_operations_timeout(&theirs, LIMIT)
+            porcupine_rs::check_operations_timeout(&operations, LIMIT)
         });
         self.histories += 1;
-        self.they_gave_up += usize::from(theirs == CheckResult::Unknown);
+        if theirs == CheckResult::Unknown {
+            self.they_gave_up += 1;
+        }
+
         match (is_linearizable, ours) {
             (true, Verdict::Valid) | (false, Verdict::Invalid(_)) => Ok(()),
             (_, wrong) => Err(format!("wrong verdict: {wrong:?}").into()),
@@ -74,6 +77,7 @@ impl Row {
     }
 }
 
+/// Runs `work`, and adds its duration to `total`.
 fn timed<T>(total: &mut Duration, work: impl FnOnce() -> T) -> T {
     let since = Instant::now();
     let result = work();
@@ -83,32 +87,34 @@ fn timed<T>(total: &mut Duration, work: impl FnOnce() -> T) -> T {
 
 fn main() -> Result {
     // First, so that the peak memory is not that of porcupine-rs.
-    alone::<Registers<u64>, Register>("registers");
-    alone::<KeyValue, Text>("key-value");
+    time_peer_alone::<Registers<u64>, Register>("registers");
+    time_peer_alone::<KeyValue, Text>("key-value");
+
     let mut row = Row::default();
     row.add::<Registers<u64>, Register>(&LARGE.run(), true)?;
     row.print("100,000 register operations, none unknown");
-    let mut directories = std::env::args()
+
+    // Cargo has changed the working directory.
+    let start = std::env::var("PWD").unwrap_or_default();
+    let directories = std::env::args()
         .skip(1)
         .filter(|argument| argument != "--bench");
-    // Cargo has changed the working directory.
-    directories.try_for_each(|directory| {
-        files(&Path::new(&std::env::var("PWD").unwrap_or_default()).join(directory))
-    })
+    for directory in directories {
+        compare_on_files(&Path::new(&start).join(directory))?;
+    }
+    Ok(())
 }
 
-fn alone<C: Checker, M: Simulated<Input = C::Input, Output = C::Output>>(name: &str) {
-    let (history, mut took) = (
-        for_peer::<C, M>(
-            &Simulation {
-                unknown: 0.01,
-                ..LARGE
-            }
-            .run(),
-        ),
-        Duration::ZERO,
-    );
-    assert_eq!(timed(&mut took, || history.verdict()), Verdict::Valid);
+fn time_peer_alone<C: Checker, M: Simulated<Input = C::Input, Output = C::Output>>(name: &str) {
+    let simulation = Simulation {
+        unknown: 0.01,
+        ..LARGE
+    };
+    let history = for_peer::<C, M>(&simulation.run());
+    let mut took = Duration::ZERO;
+    let verdict = timed(&mut took, || history.verdict());
+    assert_eq!(verdict, Verdict::Valid);
+
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let peak = status
         .lines()
@@ -120,7 +126,7 @@ fn alone<C: Checker, M: Simulated<Input = C::Input, Output = C::Output>>(name: &
     );
 }
 
-fn files(directory: &Path) -> Result {
+fn compare_on_files(directory: &Path) -> Result {
     let read = |file| {
         fs::read_to_string(directory.join(file))
             .map_err(|error| format!("{file} in {directory:?}: {error}"))
@@ -132,22 +138,30 @@ fn files(directory: &Path) -> Result {
         let [file, model, verdict] = line.split('\t').collect::<Vec<_>>()[..] else {
             return Err(format!("`{line}` does not have three columns").into());
         };
-        let (row, text) = (rows.entry(model).or_default(), read(file)?);
+        let row = rows.entry(model).or_default();
+        let text = read(file)?;
         let added = match model {
             "cas-register" => {
-                row.add::<Registers<u64>, _>(&events(&text, jepsen)?, verdict.parse()?)
+                row.add::<Registers<u64>, _>(&parse_events(&text, parse_jepsen)?, verdict.parse()?)
             }
-            "kv" => row.add::<KeyValue, _>(&events(&text, key_value)?, verdict.parse()?),
+            "kv" => {
+                row.add::<KeyValue, _>(&parse_events(&text, parse_key_value)?, verdict.parse()?)
+            }
             _ => Err(format!("unknown model `{model}`").into()),
         };
         added.map_err(|error| format!("{file}: {error}"))?;
     }
-    rows.iter()
-        .for_each(|(model, row)| row.print(&format!("{}, {model}", directory.display())));
+
+    for (model, row) in &rows {
+        row.print(&format!("{}, {model}", directory.display()));
+    }
     Ok(())
 }
 
-fn events<M: Model>(text: &str, parse: fn(&str) -> Option<Event<M>>) -> Result<Vec<Event<M>>> {
+fn parse_events<M: Model>(
+    text: &str,
+    parse: fn(&str) -> Option<Event<M>>,
+) -> Result<Vec<Event<M>>> {
     // `:info` leaves an operation unknown.
     let lines = text.lines().filter(|line| !line.contains(":info"));
     lines
@@ -156,7 +170,7 @@ fn events<M: Model>(text: &str, parse: fn(&str) -> Option<Event<M>>) -> Result<V
 }
 
 /// `INFO  jepsen.util - 2 :invoke :cas [1 4]`
-fn jepsen(line: &str) -> Option<Event<Register>> {
+fn parse_jepsen(line: &str) -> Option<Event<Register>> {
     let words: Vec<&str> = line
         .split_whitespace()
         .skip(3)
@@ -185,14 +199,16 @@ fn jepsen(line: &str) -> Option<Event<Register>> {
 }
 
 /// `{:process 9, :type :invoke, :f :append, :key "0", :value "x 9 0 y"}`
-fn key_value(line: &str) -> Option<Event<Text>> {
+fn parse_key_value(line: &str) -> Option<Event<Text>> {
     let fields = line
         .splitn(5, ", ")
         .filter_map(|field| Some(field.split_once(' ')?.1.trim_matches(['"', '}'])));
     let [client, event, function, key, value] = fields.collect::<Vec<_>>()[..] else {
         return None;
     };
-    let (client, key, value) = (client.parse().ok()?, key.to_owned(), value.to_owned());
+    let client = client.parse().ok()?;
+    let key = key.to_owned();
+    let value = value.to_owned();
     Some(match (event, function) {
         (":invoke", ":get") => Event::Invoke(client, key, KeyValueInput::Get),
         (":invoke", ":put") => Event::Invoke(client, key, KeyValueInput::Put(value)),

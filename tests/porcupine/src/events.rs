@@ -15,25 +15,32 @@ pub enum Event<M: Model> {
     Fail(usize),
 }
 
+/// Records the events in a history that the checker `C` of `peer` can judge.
 pub fn for_peer<C: Checker, M: Model<Input = C::Input, Output = C::Output>>(
     events: &[Event<M>],
 ) -> History<C> {
-    let (history, mut open) = (History::<C>::new(), HashMap::new());
+    let history = History::<C>::new();
+    let mut open = HashMap::new();
     for event in events {
         match event {
             Event::Invoke(client, key, input) => {
-                drop(open.insert(client, history.client(*client).invoke(key, input.clone())))
+                let operation = history.client(*client).invoke(key, input.clone());
+                open.insert(client, operation);
             }
-            Event::Ok(client, output) => open
-                .remove(client)
-                .expect("an invocation")
-                .ok(output.clone()),
-            Event::Fail(client) => open.remove(client).expect("an invocation").fail("refused"),
+            Event::Ok(client, output) => {
+                let operation = open.remove(client).expect("an invocation");
+                operation.ok(output.clone());
+            }
+            Event::Fail(client) => {
+                let operation = open.remove(client).expect("an invocation");
+                operation.fail("refused");
+            }
         }
     }
     history
 }
 
+/// Makes a model of `peer` one of porcupine-rs.
 #[derive(Clone)]
 pub struct Porcupine<M>(PhantomData<M>);
 
@@ -47,11 +54,11 @@ impl<M: Model<Input: Sync, Output: Sync> + Debug + Send + Sync> porcupine_rs::Mo
 
     fn partition_operations(history: &[Operation<Self>]) -> Vec<Vec<Operation<Self>>> {
         let mut keys = BTreeMap::<_, Vec<_>>::new();
-        history.iter().for_each(|operation| {
+        for operation in history {
             keys.entry(&operation.metadata)
                 .or_default()
-                .push(operation.clone())
-        });
+                .push(operation.clone());
+        }
         keys.into_values().collect()
     }
 
@@ -61,8 +68,9 @@ impl<M: Model<Input: Sync, Output: Sync> + Debug + Send + Sync> porcupine_rs::Mo
 
     fn step(state: &M, (input, output): &Self::Op) -> (bool, M) {
         let mut state = state.clone();
-        let right = state.apply(input);
-        (output.as_ref().is_none_or(|output| *output == right), state)
+        let expected = state.apply(input);
+        let is_legal = output.as_ref().is_none_or(|output| *output == expected);
+        (is_legal, state)
     }
 }
 
@@ -71,36 +79,32 @@ pub fn for_porcupine<M>(events: &[Event<M>]) -> Vec<Operation<Porcupine<M>>>
 where
     M: Model<Input: Sync, Output: Sync> + Debug + Send + Sync,
 {
-    let (mut all, mut open) = (
-        BTreeMap::<i64, Operation<Porcupine<M>>>::new(),
-        HashMap::new(),
-    );
+    let mut by_call_time = BTreeMap::<i64, Operation<Porcupine<M>>>::new();
+    let mut last_call_time = HashMap::new();
     for (time, event) in (0..).zip(events) {
         match event {
             Event::Invoke(client, key, input) => {
-                let (op, metadata, return_time) = (
-                    (input.clone(), None),
-                    Some(key.clone()),
-                    events.len() as i64,
-                );
-                all.insert(
-                    time,
-                    Operation {
-                        client_id: None,
-                        call_time: time,
-                        return_time,
-                        op,
-                        metadata,
-                    },
-                );
-                open.insert(client, time);
+                let operation = Operation {
+                    client_id: None,
+                    call_time: time,
+                    return_time: events.len() as i64,
+                    op: (input.clone(), None),
+                    metadata: Some(key.clone()),
+                };
+                by_call_time.insert(time, operation);
+                last_call_time.insert(client, time);
             }
             Event::Ok(client, output) => {
-                let operation = all.get_mut(&open[client]).expect("an invocation");
-                (operation.return_time, operation.op.1) = (time, Some(output.clone()));
+                let operation = by_call_time
+                    .get_mut(&last_call_time[client])
+                    .expect("an invocation");
+                operation.return_time = time;
+                operation.op.1 = Some(output.clone());
             }
-            Event::Fail(client) => drop(all.remove(&open[client])),
+            Event::Fail(client) => {
+                by_call_time.remove(&last_call_time[client]);
+            }
         }
     }
-    all.into_values().collect()
+    by_call_time.into_values().collect()
 }

@@ -7,6 +7,7 @@ use rand::{RngExt, SeedableRng};
 use crate::events::Event;
 use crate::models::{Register, Text};
 
+/// A model for which a simulation can make up requests.
 pub trait Simulated: Model {
     /// A request to a key in this state. `kind` is below 10.
     fn request(&self, kind: u8, value: u64) -> Self::Input;
@@ -52,43 +53,50 @@ pub struct Simulation {
 #[derive(Clone)]
 enum Phase<M: Model> {
     Idle,
+    /// The request for this key is on its way.
     Sent(usize, M::Input),
+    /// The reply is on its way.
     Executed(M::Output),
 }
 
 impl Simulation {
     pub fn run<M: Simulated>(self) -> Vec<Event<M>> {
         let mut random = Xoshiro256PlusPlus::seed_from_u64(self.seed);
-        let (mut store, mut phases) = (
-            vec![M::default(); self.keys],
-            vec![Phase::<M>::Idle; self.clients],
-        );
-        let (mut events, mut late, mut invoked) = (Vec::new(), None::<(usize, M::Input)>, 0);
+        let mut store = vec![M::default(); self.keys];
+        let mut phases = vec![Phase::<M>::Idle; self.clients];
+        let mut events = Vec::new();
+        // A request whose client has given up, and which the store may still execute.
+        let mut late: Option<(usize, M::Input)> = None;
+        let mut invoked = 0;
+
         while invoked < self.operations {
-            if let Some((key, input)) = late.take_if(|_| random.random_bool(0.05)) {
+            let arrived = late.take_if(|_| random.random_bool(0.05));
+            if let Some((key, input)) = arrived {
                 store[key].apply(&input);
             }
+
             let client = random.random_range(0..self.clients);
-            let (gives_up, is_wrong) = (
-                random.random_bool(self.unknown),
-                random.random_bool(self.wrong),
-            );
+            let gives_up = random.random_bool(self.unknown);
+            let is_wrong = random.random_bool(self.wrong);
             match std::mem::replace(&mut phases[client], Phase::Idle) {
                 Phase::Idle => {
                     let key = random.random_range(0..self.keys);
-                    let input = store[key].request(
-                        random.random_range(0..10),
-                        random.random_range(0..self.values),
-                    );
+                    let kind = random.random_range(0..10);
+                    let value = random.random_range(0..self.values);
+                    let input = store[key].request(kind, value);
                     events.push(Event::Invoke(client, key.to_string(), input.clone()));
-                    (phases[client], invoked) = (Phase::Sent(key, input), invoked + 1);
+                    phases[client] = Phase::Sent(key, input);
+                    invoked += 1;
                 }
                 Phase::Sent(key, input) if gives_up => late = Some((key, input)),
                 Phase::Sent(key, input) if is_wrong => {
-                    phases[client] = Phase::Executed(store[key].clone().apply(&input))
+                    // The store replies, but forgets the change.
+                    let output = store[key].clone().apply(&input);
+                    phases[client] = Phase::Executed(output);
                 }
                 Phase::Sent(key, input) => {
-                    phases[client] = Phase::Executed(store[key].apply(&input))
+                    let output = store[key].apply(&input);
+                    phases[client] = Phase::Executed(output);
                 }
                 Phase::Executed(_) if gives_up => {}
                 Phase::Executed(_) if is_wrong => events.push(Event::Fail(client)),

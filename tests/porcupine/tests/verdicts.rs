@@ -13,7 +13,7 @@ fn is_linearizable(verdict: Verdict) -> bool {
     !matches!(verdict, Verdict::Invalid(_))
 }
 
-fn all_agree<C, M>(operations: usize)
+fn assert_checkers_agree<C, M>(operations: usize)
 where
     C: Checker<Input: Sync, Output: Sync>,
     M: Simulated<Input = C::Input, Output = C::Output> + Debug + Send + Sync,
@@ -22,30 +22,37 @@ where
     let count = std::env::var("HISTORIES").map_or(3000, |count| count.parse().unwrap());
     let mut invalid = 0;
     for seed in 0..count {
-        let (clients, values) = (1 + seed as usize % 4, [2, 4, 1000][seed as usize % 3]);
-        let unknown = (seed % 5) as f64 * 0.05;
-        let events = Simulation {
+        let simulation = Simulation {
             seed,
             operations,
-            clients,
+            clients: 1 + seed as usize % 4,
             keys: 1,
-            values,
-            unknown,
+            values: [2, 4, 1000][seed as usize % 3],
+            unknown: (seed % 5) as f64 * 0.05,
             wrong: 0.15,
-        }
-        .run::<M>();
+        };
+        let events = simulation.run::<M>();
+
         let expected = porcupine_rs::check_operations(&for_porcupine(&events));
-        let verdicts = [
-            for_peer::<C, M>(&events).verdict(),
-            for_peer::<M, M>(&events).verdict(),
-        ];
+        let built_in = for_peer::<C, M>(&events).verdict();
         assert_eq!(
-            verdicts.map(is_linearizable),
-            [expected; 2],
-            "seed {seed}: {events:?}"
+            is_linearizable(built_in),
+            expected,
+            "the built-in checker, seed {seed}: {events:?}"
         );
-        invalid += u64::from(!expected);
+        let of_model = for_peer::<M, M>(&events).verdict();
+        assert_eq!(
+            is_linearizable(of_model),
+            expected,
+            "the user's model, seed {seed}: {events:?}"
+        );
+
+        if !expected {
+            invalid += 1;
+        }
     }
+
+    // The comparison says little unless both verdicts are common.
     assert!(
         (count / 5..count * 4 / 5).contains(&invalid),
         "{invalid} of {count} histories are invalid"
@@ -54,12 +61,12 @@ where
 
 #[test]
 fn registers_agree() {
-    all_agree::<Registers<u64>, Register>(20);
+    assert_checkers_agree::<Registers<u64>, Register>(20);
 }
 
 #[test]
 fn key_value_stores_agree() {
-    all_agree::<KeyValue, Text>(13);
+    assert_checkers_agree::<KeyValue, Text>(13);
 }
 
 #[test]
