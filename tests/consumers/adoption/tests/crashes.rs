@@ -6,7 +6,7 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::Command;
+use std::process::{Command, ExitStatus};
 
 use peer::Crashes;
 use peer::prelude::*;
@@ -32,7 +32,8 @@ fn request(port: u16, steps: &str) -> std::io::Result<TcpStream> {
 /// Has the server perform the steps in `EARLIER` and then those in `STEPS`. Returns as soon as a
 /// client can see their effect.
 async fn provoke(options: StartOptions) -> peer::Result {
-    let (port, server) = (free_port()?, env!("CARGO_BIN_EXE_adoption"));
+    let port = free_port()?;
+    let server = env!("CARGO_BIN_EXE_adoption");
     let options = match &*variable("AS") {
         "program" => options.program(server),
         "tcp" => options.exec(server).connection(Connection::Tcp(0)),
@@ -50,13 +51,8 @@ async fn provoke(options: StartOptions) -> peer::Result {
         // After two round trips, the node has answered all that the origin sent in reaction to
         // those steps.
         for _ in 0..2 {
-            assert!(
-                server
-                    .apply::<(), _>("no", "function", ())
-                    .await
-                    .unwrap_err()
-                    .is_undef()
-            );
+            let reply = server.apply::<(), _>("no", "function", ()).await;
+            assert!(reply.unwrap_err().is_undef());
         }
     }
     let mut client = request(port, &variable("STEPS"))?;
@@ -143,8 +139,38 @@ async fn driven_call(nodes: Nodes) -> peer::Result {
         .await?)
 }
 
+/// Asserts that the ignored `test` fails with these variables, and prints a line with all `parts`.
 #[track_caller]
-fn check(test: &str, variables: &[(&str, &str)], passes: bool, parts: &[&str]) {
+fn assert_fails(test: &str, variables: &[(&str, &str)], parts: &[&str]) {
+    for (status, text) in run_rounds(test, variables) {
+        assert!(!status.success(), "{variables:?} should fail:\n{text}");
+        assert!(
+            has_line_with(&text, parts),
+            "{variables:?} should give {parts:?}:\n{text}"
+        );
+    }
+}
+
+/// Asserts that the ignored `test` passes with these variables, and prints a line with all `parts`.
+#[track_caller]
+fn assert_passes(test: &str, variables: &[(&str, &str)], parts: &[&str]) {
+    for (status, text) in run_rounds(test, variables) {
+        assert!(status.success(), "{variables:?} should pass:\n{text}");
+        assert!(
+            has_line_with(&text, parts),
+            "{variables:?} should give {parts:?}:\n{text}"
+        );
+    }
+}
+
+fn has_line_with(text: &str, parts: &[&str]) -> bool {
+    text.lines()
+        .any(|line| parts.iter().all(|part| line.contains(part)))
+}
+
+/// Runs the ignored `test` as often as `ROUNDS` says. Returns the status and the output of each
+/// run.
+fn run_rounds(test: &str, variables: &[(&str, &str)]) -> Vec<(ExitStatus, String)> {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["--ignored", "--nocapture"]);
     if variable("NEXTEST") == "1" {
@@ -170,22 +196,20 @@ fn check(test: &str, variables: &[(&str, &str)], passes: bool, parts: &[&str]) {
         .arg(test)
         .env("XDG_RUNTIME_DIR", priv_dir().unwrap())
         .env("PEER_DUMP_DIR", "")
-        .env("RUST_BACKTRACE", "0");
+        .env("RUST_BACKTRACE", "0")
+        .envs(variables.iter().copied());
+
+    let mut runs = Vec::new();
     for _ in 0..variable("ROUNDS").parse().unwrap_or(1) {
-        let output = command.envs(variables.iter().copied()).output().unwrap();
+        let output = command.output().unwrap();
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        let is_reported = text
-            .lines()
-            .any(|line| parts.iter().all(|part| line.contains(part)));
-        assert!(
-            output.status.success() == passes && is_reported,
-            "{variables:?} should give {parts:?}:\n{text}"
-        );
+        runs.push((output.status, text));
     }
+    runs
 }
 
 /// The source location of a step.
-fn line(step: &str) -> String {
+fn line_of_step(step: &str) -> String {
     let at = include_str!("../src/lib.rs")
         .lines()
         .position(|line| line.ends_with(&format!("// {step}")));
@@ -196,11 +220,10 @@ fn line(step: &str) -> String {
 async fn changed_descriptors_hide_no_crash() {
     for change in ["redirect", "close", "close-all"] {
         for (end, reason) in [("segv", &segv()), ("exit", &exited(3))] {
-            check(
+            assert_fails(
                 "driven_unnoticed",
                 &[("STEPS", &format!("{change} {end}"))],
-                false,
-                &[reason, &line(end)],
+                &[reason, &line_of_step(end)],
             );
         }
     }
@@ -214,33 +237,25 @@ async fn the_verdict_needs_no_tracing() {
         ("close-all segv", "tcp"),
         ("default-handler segv", ""),
     ] {
-        check(
+        assert_fails(
             "driven_unnoticed",
             &[("STEPS", steps), ("AS", kind), ("PEER_TRACE", "off")],
-            false,
             &[&segv()],
         );
     }
     for (steps, kind) in [("redirect exit", ""), ("close-all exit", "tcp")] {
-        check(
+        assert_fails(
             "driven_unnoticed",
             &[("STEPS", steps), ("AS", kind), ("PEER_TRACE", "off")],
-            false,
             &[&exited(3)],
         );
     }
-    check(
+    assert_fails(
         "driven_call",
         &[("STEPS", "redirect segv")],
-        false,
-        &[&segv(), &line("segv")],
+        &[&segv(), &line_of_step("segv")],
     );
-    check(
-        "driven_call",
-        &[("STEPS", "close-all exit")],
-        false,
-        &[&exited(3)],
-    );
+    assert_fails("driven_call", &[("STEPS", "close-all exit")], &[&exited(3)]);
 }
 
 #[peer_test(timetrap = "30m")]
@@ -255,57 +270,47 @@ async fn a_server_that_closes_its_control_connection_is_named() {
         ],
         &[("BEFORE_ENTER", "close-all")],
     ] {
-        check(
-            "driven_unnoticed",
-            variables,
-            false,
-            &["closes descriptors"],
-        );
+        assert_fails("driven_unnoticed", variables, &["closes descriptors"]);
     }
 }
 
 #[peer_test(timetrap = "30m")]
 async fn a_server_that_closes_only_its_console_is_healthy() {
-    check(
+    assert_passes(
         "driven_unnoticed",
         &[("EARLIER", "close-console"), ("AS", "tcp")],
-        true,
         &["1 passed"],
     );
 }
 
 #[peer_test(timetrap = "30m")]
 async fn a_segmentation_fault_during_the_last_stop_is_a_crash() {
-    check(
+    assert_fails(
         "driven_unnoticed",
         &[("AS", "program"), ("STEPS", "segv-on-stop")],
-        false,
         &[&segv()],
     );
-    check(
+    assert_fails(
         "driven_linked",
         &[("AS", "program"), ("STEPS", "segv-on-stop")],
-        false,
         &[&segv()],
     );
 }
 
 #[peer_test(timetrap = "30m")]
 async fn the_last_stop_does_not_overtake_an_abort() {
-    check(
+    assert_fails(
         "driven_unnoticed",
         &[("AS", "program"), ("STEPS", "slow-hook double-panic")],
-        false,
         &["SIGABRT"],
     );
 }
 
 #[peer_test(timetrap = "30m")]
 async fn tracing_interrupts_no_read() {
-    check(
+    assert_passes(
         "driven_unnoticed",
         &[("STEPS", "child-ends")],
-        true,
         &["the read gave WouldBlock"],
     );
 }
@@ -318,81 +323,63 @@ async fn own_handlers_hide_no_crash() {
         ("exiting", &exited(70)),
         ("hanging", &segv()),
     ] {
-        check(
+        assert_fails(
             "driven_unnoticed",
             &[("STEPS", &format!("{handler}-handler segv"))],
-            false,
-            &[reason, &line("segv")],
+            &[reason, &line_of_step("segv")],
         );
     }
-    check(
+    assert_fails(
         "driven_unnoticed",
         &[("BEFORE_ENTER", "raising-handler"), ("STEPS", "segv")],
-        false,
-        &[&segv(), &line("segv")],
+        &[&segv(), &line_of_step("segv")],
     );
 }
 
 #[peer_test(timetrap = "30m")]
 async fn programs_and_boots_have_a_line() {
-    check(
+    assert_fails(
         "driven_unnoticed",
         &[("AS", "program"), ("STEPS", "segv")],
-        false,
-        &[&segv(), &line("segv")],
+        &[&segv(), &line_of_step("segv")],
     );
-    check(
+    assert_fails(
         "driven_unnoticed",
         &[("AS", "program"), ("STEPS", "overflow")],
-        false,
-        &["overflow", &line("overflow")],
+        &["overflow", &line_of_step("overflow")],
     );
-    let overflow = ["overflowed its stack", &line("overflow")];
-    check(
+    let overflow = ["overflowed its stack", &line_of_step("overflow")];
+    assert_fails(
         "driven_call",
         &[("PEER_TRACE", "on"), ("STEPS", "overflow")],
-        false,
         &overflow,
     );
-    check("driven_call", &[("STEPS", "overflow")], false, &overflow);
+    assert_fails("driven_call", &[("STEPS", "overflow")], &overflow);
     for kind in ["program", "exec"] {
-        check(
+        assert_fails(
             "driven_unnoticed",
             &[("AS", kind), ("BEFORE_ENTER", "abort")],
-            false,
-            &["SIGABRT", &line("abort")],
+            &["SIGABRT", &line_of_step("abort")],
         );
     }
-    check(
+    assert_fails(
         "driven_boot",
         &[("BEFORE_ENTER", "hang")],
-        false,
-        &["its main thread was", &line("hang")],
+        &["its main thread was", &line_of_step("hang")],
     );
 }
 
 #[peer_test(timetrap = "30m")]
 async fn a_node_overrides_the_crash_policy_of_its_test() {
-    assert!(
-        peer::start(StartOptions::new().crashes(Crashes::Fail))
-            .await
-            .unwrap_err()
-            .is_bad_option()
-    );
-    check("driven_strict", &[("STEPS", "exit")], false, &[&exited(3)]);
-    check(
-        "driven_attribute",
-        &[("STEPS", "exit")],
-        false,
-        &[&exited(3)],
-    );
-    check("driven_lenient", &[("STEPS", "exit")], true, &[&exited(3)]);
-    check(
-        "driven_unnoticed",
-        &[("STEPS", "redirect")],
-        true,
-        &["1 passed"],
-    );
+    let error = peer::start(StartOptions::new().crashes(Crashes::Fail))
+        .await
+        .unwrap_err();
+    assert!(error.is_bad_option(), "{error}");
+
+    assert_fails("driven_strict", &[("STEPS", "exit")], &[&exited(3)]);
+    assert_fails("driven_attribute", &[("STEPS", "exit")], &[&exited(3)]);
+    assert_passes("driven_lenient", &[("STEPS", "exit")], &[&exited(3)]);
+    assert_passes("driven_unnoticed", &[("STEPS", "redirect")], &["1 passed"]);
 }
 
 #[peer_test(nodes = 1, program = env!("CARGO_BIN_EXE_adoption"), ready = Ready::Line("listening"))]
@@ -400,6 +387,7 @@ async fn a_traced_server_can_be_paused_and_signalled(nodes: Nodes) -> peer::Resu
     let status =
         || std::fs::read_to_string(format!("/proc/{}/status", nodes[0].os_pid().unwrap())).unwrap();
     assert!(!status().contains("TracerPid:\t0"), "{}", status());
+
     for _ in 0..50 {
         nodes[0].pause().await?;
         eventually(Duration::from_secs(30), || async {
@@ -412,6 +400,7 @@ async fn a_traced_server_can_be_paused_and_signalled(nodes: Nodes) -> peer::Resu
         })
         .await?;
     }
+
     nodes[0].signal(Signal::Usr1)?;
     assert_eq!(nodes[0].gone().await, Reason::Killed(10));
     Ok(())

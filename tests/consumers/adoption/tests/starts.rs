@@ -17,10 +17,8 @@ const SERVER: &str = env!("CARGO_BIN_EXE_adoption");
 async fn lines_match_without_their_colours(nodes: Nodes) -> peer::Result {
     let end = format!("listening port={}", nodes[1].port("http"));
     let line = nodes[1].wait_for_line(&end).await?;
-    assert!(
-        !line.text().contains(&end) && line.plain_text().ends_with(&end),
-        "{line:?}"
-    );
+    assert!(!line.text().contains(&end), "{line:?}");
+    assert!(line.plain_text().ends_with(&end), "{line:?}");
     nodes[1]
         .wait_for_line(move |line: &str| line.ends_with(&end))
         .await?;
@@ -63,16 +61,13 @@ async fn a_server_that_has_entered_is_started_only_when_it_is_ready() -> peer::R
                 .clone()
                 .input(Input::Fed)
                 .wait_boot(WaitBoot::For(Duration::from_millis(300)));
-            assert!(ct_peer!(held).await.unwrap_err().is_timeout());
+            let error = ct_peer!(held).await.unwrap_err();
+            assert!(error.is_timeout(), "{error}");
+
             let server = ct_peer!(options).await?;
             TcpStream::connect(("127.0.0.1", port))?;
-            assert!(
-                server
-                    .apply::<(), _>("no", "such", ())
-                    .await
-                    .unwrap_err()
-                    .is_undef()
-            );
+            let reply = server.apply::<(), _>("no", "such", ()).await;
+            assert!(reply.unwrap_err().is_undef());
             server.stop().await?;
         }
     }
@@ -95,6 +90,7 @@ async fn a_start_that_times_out_names_the_remedy() -> peer::Result {
             .contains("has printed nothing, and may buffer"),
         "{error}"
     );
+
     if std::net::TcpListener::bind("[::1]:0").is_err() {
         skip("this machine has no IPv6");
     }
@@ -130,18 +126,14 @@ async fn call_all_takes_a_time_limit(nodes: Nodes) {
         .call_all_within(Duration::from_millis(7), never, ())
         .await
         .unwrap_err();
-    assert!(
-        error.is_timeout() && error.to_string().contains("7ms"),
-        "{error}"
-    );
+    assert!(error.is_timeout(), "{error}");
+    assert!(error.to_string().contains("7ms"), "{error}");
 }
 
 #[peer_test]
 async fn a_closure_that_counts_sees_each_line_once() -> peer::Result {
-    let (printf, mut seen) = (
-        ct_peer!({ program: "printf", args: ["\x1b[1m%s\n", 1, 2, 3] }).await?,
-        0,
-    );
+    let printf = ct_peer!({ program: "printf", args: ["\x1b[1m%s\n", 1, 2, 3] }).await?;
+    let mut seen = 0;
     let third = printf.wait_for_line(move |_: &str| {
         seen += 1;
         seen == 3

@@ -32,11 +32,11 @@ async fn refusal() -> Option<String> {
 
 #[init_per_suite]
 async fn needs_networks() -> peer::Result {
-    ct_peer!()
-        .await?
-        .call(refusal, ())
-        .await?
-        .map_or(Ok(()), |why| skip(why))
+    let node = ct_peer!().await?;
+    if let Some(why) = node.call(refusal, ()).await? {
+        skip(why);
+    }
+    Ok(())
 }
 
 async fn hang() {
@@ -59,10 +59,9 @@ async fn serve_http() -> SocketAddr {
 async fn global_clients_reach(node: &Peer) -> peer::Result {
     let url = format!("http://{}", node.call(serve_http, ()).await?);
     assert_eq!(CLIENT.get(&url).send().await?.text().await?, node.node());
-    assert_eq!(
-        tokio::task::spawn_blocking(|| BLOCKING.get(url).send()?.text()).await??,
-        node.node()
-    );
+
+    let reply = tokio::task::spawn_blocking(|| BLOCKING.get(url).send()?.text()).await??;
+    assert_eq!(reply, node.node());
     Ok(())
 }
 
@@ -132,12 +131,8 @@ async fn redis_follows_the_address_that_sentinel_advertises() -> peer::Result {
 
     let mut sentinel =
         redis::sentinel::Sentinel::build(vec![format!("redis://{}", sentinel.addr(26379))])?;
-    assert_eq!(
-        sentinel
-            .master_for("db", None)?
-            .incr::<_, _, u32>("visits", 3)?,
-        3
-    );
+    let visits: u32 = sentinel.master_for("db", None)?.incr("visits", 3)?;
+    assert_eq!(visits, 3);
     Ok(())
 }
 

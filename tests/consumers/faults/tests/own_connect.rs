@@ -17,10 +17,8 @@ extern "C" fn connect(fd: c_int, to: *const libc::sockaddr, length: libc::sockle
 
 #[peer_test(network)]
 async fn the_own_function_runs_and_reaches_the_network(net: peer::Net) -> peer::Result {
-    let (server, before) = (
-        TcpListener::bind(net.client().addr(0))?,
-        CALLS.load(Relaxed),
-    );
+    let server = TcpListener::bind(net.client().addr(0))?;
+    let before = CALLS.load(Relaxed);
     TcpStream::connect(server.local_addr()?)?;
     assert!(CALLS.load(Relaxed) > before);
     Ok(())

@@ -79,8 +79,6 @@ fn a_skip_names_the_cycle_counter_of_governor() {
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
 
     assert!(output.status.success(), "{text}");
-    assert!(
-        text.contains("note (clock)") && text.contains("MonotonicClock"),
-        "{text}"
-    );
+    assert!(text.contains("note (clock)"), "{text}");
+    assert!(text.contains("MonotonicClock"), "{text}");
 }

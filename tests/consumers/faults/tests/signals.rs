@@ -25,12 +25,16 @@ impl Timer {
         };
         // SAFETY: zeroes are valid for these types, and the handler does nothing.
         unsafe {
-            let (mut action, mut event, mut timer): (libc::sigaction, libc::sigevent, _) =
-                std::mem::zeroed();
+            let mut action: libc::sigaction = std::mem::zeroed();
             action.sa_sigaction = ignore as *const () as usize;
             assert_eq!(libc::sigaction(libc::SIGALRM, &action, null_mut()), 0);
-            (event.sigev_notify, event.sigev_signo) = (libc::SIGEV_THREAD_ID, libc::SIGALRM);
+
+            let mut event: libc::sigevent = std::mem::zeroed();
+            event.sigev_notify = libc::SIGEV_THREAD_ID;
+            event.sigev_signo = libc::SIGALRM;
             event.sigev_notify_thread_id = libc::gettid();
+
+            let mut timer = null_mut();
             assert_eq!(
                 libc::timer_create(libc::CLOCK_MONOTONIC, &mut event, &mut timer),
                 0
@@ -52,7 +56,8 @@ impl Drop for Timer {
 async fn calls_that_do_not_block_are_not_interrupted(net: Net) -> peer::Result {
     let _timer = Timer::start();
     for ip in [net.client().ip(), Ipv4Addr::LOCALHOST.into()].repeat(200) {
-        let (tcp, udp) = (TcpListener::bind((ip, 0))?, UdpSocket::bind((ip, 0))?);
+        let tcp = TcpListener::bind((ip, 0))?;
+        let udp = UdpSocket::bind((ip, 0))?;
         tokio::net::TcpStream::connect(tcp.local_addr()?).await?;
         UdpSocket::bind("0.0.0.0:0")?.send_to(b"x", udp.local_addr()?)?;
     }
@@ -62,13 +67,18 @@ async fn calls_that_do_not_block_are_not_interrupted(net: Net) -> peer::Result {
 #[peer_test(network)]
 async fn a_call_that_blocks_is_interrupted() -> peer::Result {
     let path = peer::priv_dir()?.join("full");
-    let (_server, client, _timer) = (
-        UnixDatagram::bind(&path)?,
-        UnixDatagram::unbound()?,
-        Timer::start(),
-    );
-    let error = std::iter::repeat_with(|| client.send_to(b"x", &path)).find_map(|sent| sent.err());
-    assert_eq!(error.unwrap().kind(), ErrorKind::Interrupted);
+    let _server = UnixDatagram::bind(&path)?;
+    let client = UnixDatagram::unbound()?;
+    let _timer = Timer::start();
+
+    // Nothing reads the messages, so a call blocks as soon as the queue is full.
+    let error = loop {
+        if let Err(error) = client.send_to(b"x", &path) {
+            break error;
+        }
+    };
+    assert_eq!(error.kind(), ErrorKind::Interrupted);
+
     client.set_nonblocking(true)?;
     assert_eq!(
         client.send_to(b"x", &path).unwrap_err().kind(),

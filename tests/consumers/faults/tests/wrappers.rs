@@ -22,14 +22,18 @@ type Outcome = (c_long, c_int);
 fn outcome(call: impl FnOnce() -> c_long) -> Outcome {
     // SAFETY: it is the `errno` of this thread.
     unsafe { *libc::__errno_location() = UNTOUCHED };
-    (call(), io::Error::last_os_error().raw_os_error().unwrap())
+    let result = call();
+    let errno = io::Error::last_os_error().raw_os_error().unwrap();
+    (result, errno)
 }
 
+/// Makes the system call directly.
 fn raw(fd: c_int, (number, [a, b, c, d, e]): Call) -> Outcome {
     // SAFETY: the kernel checks each pointer.
     outcome(|| unsafe { libc::syscall(number, fd, a, b, c, d, e) })
 }
 
+/// Makes the call through the function that has the name of the system call.
 #[expect(non_upper_case_globals, reason = "the names of libc")]
 fn wrapped(fd: c_int, (number, [a, b, c, d, e]): Call) -> Outcome {
     // SAFETY: the C library passes each pointer to the kernel, which checks it.
@@ -46,14 +50,12 @@ fn wrapped(fd: c_int, (number, [a, b, c, d, e]): Call) -> Outcome {
 
 /// Copies the first `size` bytes of a value before a page that cannot be read. Returns their
 /// address.
-fn cut<T>(value: &T, size: usize) -> usize {
+fn before_guard_page<T>(value: &T, size: usize) -> usize {
     assert!(size <= size_of::<T>());
     // SAFETY: the mapping is new, and the bytes fit into its first page.
     unsafe {
-        let (page, flags) = (
-            libc::sysconf(libc::_SC_PAGESIZE) as usize,
-            libc::MAP_PRIVATE | libc::MAP_ANONYMOUS,
-        );
+        let page = libc::sysconf(libc::_SC_PAGESIZE) as usize;
+        let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
         let start = libc::mmap(
             std::ptr::null_mut(),
             2 * page,
@@ -73,7 +75,7 @@ fn cut<T>(value: &T, size: usize) -> usize {
 fn address(ip: Ipv4Addr) -> libc::sockaddr_in {
     static RECEIVER: OnceLock<UdpSocket> = OnceLock::new();
     let sin_port = RECEIVER
-        .get_or_init(local)
+        .get_or_init(loopback_socket)
         .local_addr()
         .unwrap()
         .port()
@@ -89,17 +91,23 @@ fn address(ip: Ipv4Addr) -> libc::sockaddr_in {
     }
 }
 
+/// A pointer to a valid socket address, behind which nothing can be read.
+fn whole_address(ip: Ipv4Addr) -> usize {
+    before_guard_page(&address(ip), 16)
+}
+
 /// An empty message.
 fn message(to: usize, length: usize) -> libc::mmsghdr {
     // SAFETY: it has only numbers and pointers.
     let mut message: libc::mmsghdr = unsafe { std::mem::zeroed() };
-    (message.msg_hdr.msg_name, message.msg_hdr.msg_namelen) = (to as _, length as _);
+    message.msg_hdr.msg_name = to as _;
+    message.msg_hdr.msg_namelen = length as _;
     message
 }
 
 /// Each function with this address.
 fn calls(to: usize, length: usize) -> [Call; 5] {
-    let message = cut(&message(to, length), size_of::<libc::mmsghdr>());
+    let message = before_guard_page(&message(to, length), size_of::<libc::mmsghdr>());
     [
         (SYS_connect, [to, length, 0, 0, 0]),
         (SYS_bind, [to, length, 0, 0, 0]),
@@ -111,8 +119,8 @@ fn calls(to: usize, length: usize) -> [Call; 5] {
 
 /// Calls that send nothing, with the kernel's answers.
 fn invalid_calls(ip: Ipv4Addr) -> Vec<(Call, Outcome)> {
-    let ([whole, part, none], mut all) =
-        ([16, 8, 0].map(|size| cut(&address(ip), size)), Vec::new());
+    let [whole, part, none] = [16, 8, 0].map(|size| before_guard_page(&address(ip), size));
+    let mut all = Vec::new();
     for to in [0, 1, 8, none, part, usize::MAX - 3, usize::MAX] {
         all.extend(calls(to, 16));
     }
@@ -135,9 +143,9 @@ fn invalid_calls(ip: Ipv4Addr) -> Vec<(Call, Outcome)> {
         1,
         8,
         usize::MAX,
-        cut(&message, 0),
-        cut(&message, 12),
-        cut(&message, 40),
+        before_guard_page(&message, 0),
+        before_guard_page(&message, 12),
+        before_guard_page(&message, 40),
     ] {
         all.extend([
             (SYS_sendmsg, [at, 0, 0, 0, 0]),
@@ -146,24 +154,29 @@ fn invalid_calls(ip: Ipv4Addr) -> Vec<(Call, Outcome)> {
         all.push((SYS_sendmmsg, [at, u32::MAX as usize, 0, 0, 0]));
     }
     all.extend(
-        [0, cut(&message, size_of_val(&message))].map(|at| (SYS_sendmmsg, [at, 0, 0, 0, 0])),
+        [0, before_guard_page(&message, size_of_val(&message))]
+            .map(|at| (SYS_sendmmsg, [at, 0, 0, 0, 0])),
     );
     all.into_iter()
-        .map(|call| (call, raw(local().as_raw_fd(), call)))
+        .map(|call| (call, raw(loopback_socket().as_raw_fd(), call)))
         .collect()
 }
 
 /// A network refuses this socket, so a call fails in another way if it is taken for valid.
-fn local() -> UdpSocket {
+fn loopback_socket() -> UdpSocket {
     UdpSocket::bind("127.0.0.1:0").unwrap()
 }
 
-fn compare(ip: Ipv4Addr) {
+fn assert_errors_of_kernel(ip: Ipv4Addr) {
     for (call, expected) in invalid_calls(ip) {
-        assert_eq!(wrapped(local().as_raw_fd(), call), expected, "{call:x?}");
+        assert_eq!(
+            wrapped(loopback_socket().as_raw_fd(), call),
+            expected,
+            "{call:x?}"
+        );
     }
     let file = std::fs::File::open("/dev/null").unwrap();
-    for call in calls(cut(&address(ip), 16), 16) {
+    for call in calls(whole_address(ip), 16) {
         for fd in [-1, c_int::MAX, file.as_raw_fd()] {
             assert_eq!(wrapped(fd, call), raw(fd, call), "{call:x?}");
         }
@@ -171,15 +184,19 @@ fn compare(ip: Ipv4Addr) {
 }
 
 /// Calls each function but `bind` with a valid address.
-fn succeeds(ip: Ipv4Addr) {
-    for call in calls(cut(&address(ip), 16), 16)
+fn assert_valid_calls_succeed(ip: Ipv4Addr) {
+    for call in calls(whole_address(ip), 16)
         .into_iter()
         .filter(|(number, _)| *number != SYS_bind)
     {
         let socket = UdpSocket::bind("0.0.0.0:0").unwrap();
+        // `sendmmsg` returns the number of messages. The others return 0, since the message is
+        // empty.
+        let (number, _) = call;
+        let result = if number == SYS_sendmmsg { 1 } else { 0 };
         assert_eq!(
             wrapped(socket.as_raw_fd(), call),
-            ((call.0 == SYS_sendmmsg).into(), UNTOUCHED),
+            (result, UNTOUCHED),
             "{call:x?}"
         );
     }
@@ -187,8 +204,8 @@ fn succeeds(ip: Ipv4Addr) {
 
 #[remote]
 fn compare_without_a_network() {
-    compare(Ipv4Addr::LOCALHOST);
-    succeeds(Ipv4Addr::LOCALHOST);
+    assert_errors_of_kernel(Ipv4Addr::LOCALHOST);
+    assert_valid_calls_succeed(Ipv4Addr::LOCALHOST);
 }
 
 #[peer_test(nodes = 1)]
@@ -204,16 +221,14 @@ async fn compare_with_a_network() -> peer::Result {
         unreachable!()
     };
     for ip in [Ipv4Addr::LOCALHOST, ip] {
-        compare(ip);
-        succeeds(ip);
+        assert_errors_of_kernel(ip);
+        assert_valid_calls_succeed(ip);
     }
     // SAFETY: the child makes only calls that are async-signal-safe.
     let status = unsafe {
-        let (socket, [connect, ..], mut status) = (
-            local(),
-            calls(cut(&address(Ipv4Addr::LOCALHOST), 16), 16),
-            0,
-        );
+        let socket = loopback_socket();
+        let [connect, ..] = calls(whole_address(Ipv4Addr::LOCALHOST), 16);
+        let mut status = 0;
         match libc::fork() {
             0 => libc::_exit((wrapped(socket.as_raw_fd(), connect) != (0, UNTOUCHED)).into()),
             child => assert_eq!(libc::waitpid(child, &raw mut status, 0), child),
@@ -252,14 +267,15 @@ async fn a_thread_with_the_filter_gets_the_errors_of_the_kernel(net: Net) -> pee
     for ((call, filtered), expected) in invalid_calls(ip).into_iter().zip(expected) {
         assert_eq!(filtered, expected, "{call:x?}");
     }
-    compare(ip);
-    succeeds(ip);
+    assert_errors_of_kernel(ip);
+    assert_valid_calls_succeed(ip);
     Ok(())
 }
 
 /// Binds a socket in a forked child, and returns `errno`.
 fn bind_after_fork(ip: Ipv4Addr) -> c_int {
-    let ([_, bind, ..], mut status) = (calls(cut(&address(ip), 16), 16), 0);
+    let [_, bind, ..] = calls(whole_address(ip), 16);
+    let mut status = 0;
     // SAFETY: the child makes only calls that are async-signal-safe.
     unsafe {
         match libc::fork() {
@@ -278,11 +294,9 @@ async fn a_forked_child_joins_the_network_or_is_refused() -> peer::Result {
         unreachable!()
     };
     assert_eq!(bind_after_fork(ip), 0);
-    assert_eq!(
-        tokio::spawn(async move { bind_after_fork(ip) }).await?,
-        libc::ENETUNREACH,
-        "a worker has no filter"
-    );
+
+    let on_a_worker = tokio::spawn(async move { bind_after_fork(ip) }).await?;
+    assert_eq!(on_a_worker, libc::ENETUNREACH, "a worker has no filter");
     Ok(())
 }
 
@@ -293,9 +307,9 @@ static EARLY: OnceLock<[Outcome; 2]> = OnceLock::new();
 #[unsafe(link_section = ".init_array.00001")]
 static CALL_EARLY: extern "C" fn() = {
     extern "C" fn call() {
-        let valid = calls(cut(&address(Ipv4Addr::LOCALHOST), 16), 16)[0];
+        let valid = calls(whole_address(Ipv4Addr::LOCALHOST), 16)[0];
         EARLY.get_or_init(|| {
-            [valid, calls(8, 16)[0]].map(|call| wrapped(local().as_raw_fd(), call))
+            [valid, calls(8, 16)[0]].map(|call| wrapped(loopback_socket().as_raw_fd(), call))
         });
     }
     call

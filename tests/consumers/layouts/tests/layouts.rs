@@ -16,6 +16,14 @@ const UPLOADED: &str = "target/peer-dumps";
 /// A workspace with a copy of `server`. Its directory `cache` stays between runs.
 struct Checkout(PathBuf);
 
+/// What a run of the failing test has left.
+struct FailedRun {
+    /// It has the path that the server had.
+    server_log: String,
+    /// The command that reruns the test.
+    rerun: String,
+}
+
 impl Checkout {
     fn new() -> Self {
         let checkout = Self(Path::new(env!("CARGO_TARGET_TMPDIR")).join("layouts"));
@@ -39,6 +47,7 @@ impl Checkout {
         checkout
     }
 
+    /// Returns whether the script has succeeded, and its output.
     fn shell(&self, script: &str) -> (bool, String) {
         let mut shell = Command::new("timeout");
         for (name, _) in std::env::vars() {
@@ -67,37 +76,41 @@ impl Checkout {
         )
     }
 
+    /// Runs a script that must succeed, and returns its output.
     fn prepare(&self, script: &str) -> String {
         let (succeeded, output) = self.shell(script);
         assert!(succeeded, "{script}\n{output}");
         output
     }
 
-    /// Runs the failing test without and with the workflow's variable. Returns the path that the
-    /// server had, and the command that reruns the test.
-    fn check(&self, command: &str, target: &str) -> (String, String) {
-        let workflow = format!("export PEER_DUMP_DIR=\"$PWD/{UPLOADED}\";");
-        let (mut log, mut rerun) = (String::new(), String::new());
-        for (setting, expected) in [
-            ("", &*format!("{target}/peer-dumps")),
-            (&workflow, UPLOADED),
-        ] {
-            let (_, output) = self.shell(&format!("{setting} {command}"));
-            let line = format!("its bundle: {}/", self.0.join(expected).display());
-            assert!(
-                output.contains("the servers have started") && output.contains(&line),
-                "{command}: {line}\n{output}"
-            );
-            log = self.prepare(&format!(
-                "cat {expected}/*/*/fails/files/here/server.log; rm -r {expected}"
-            ));
-            rerun = output
-                .lines()
-                .find_map(|line| line.trim().strip_prefix("rerun: "))
-                .expect(&output)
-                .to_owned();
-        }
-        (log, rerun)
+    /// Runs the failing test without and with the workflow's variable. Returns the second
+    /// run.
+    fn check(&self, command: &str, target: &str) -> FailedRun {
+        self.check_bundle(command, &format!("{target}/peer-dumps"));
+
+        let in_workflow = format!("export PEER_DUMP_DIR=\"$PWD/{UPLOADED}\"; {command}");
+        self.check_bundle(&in_workflow, UPLOADED)
+    }
+
+    /// Runs the failing test, and expects its bundle in `dumps`. Then removes that directory.
+    fn check_bundle(&self, command: &str, dumps: &str) -> FailedRun {
+        let (_, output) = self.shell(command);
+        assert!(
+            output.contains("the servers have started"),
+            "{command}\n{output}"
+        );
+        let line = format!("its bundle: {}/", self.0.join(dumps).display());
+        assert!(output.contains(&line), "{command}: {line}\n{output}");
+
+        let server_log = self.prepare(&format!(
+            "cat {dumps}/*/*/fails/files/here/server.log; rm -r {dumps}"
+        ));
+        let rerun = output
+            .lines()
+            .find_map(|line| line.trim().strip_prefix("rerun: "))
+            .expect(&output)
+            .to_owned();
+        FailedRun { server_log, rerun }
     }
 
     /// Edits the test, and expects `rerun` to show the edit.
@@ -119,7 +132,8 @@ impl Checkout {
             "--locked -p layout-server --test cluster --features chosen {flags} -- --ignored"
         );
         for runner in ["test", "nextest run"] {
-            let (_, rerun) = self.check(&format!("{variables} cargo {runner} {test}"), target);
+            let command = format!("{variables} cargo {runner} {test}");
+            let rerun = self.check(&command, target).rerun;
             assert!(
                 rerun.starts_with(&format!("cargo {runner} -p layout-server --test cluster ")),
                 "{rerun}"
@@ -140,10 +154,13 @@ impl Checkout {
              --archive-file tests.tar.zst"
         ));
         let run = "cargo nextest run --archive-file tests.tar.zst --workspace-remap . -- --ignored";
-        assert!(self.check(run, "target").0.contains("/nextest-archive-"));
+        let server_log = self.check(run, "target").server_log;
+        assert!(server_log.contains("/nextest-archive-"), "{server_log}");
+
         self.prepare("mv cache gone; rm -r target");
-        let (server, rerun) = self.check(run, "target");
-        assert!(server.contains("/nextest-archive-"));
+        let FailedRun { server_log, rerun } = self.check(run, "target");
+        assert!(server_log.contains("/nextest-archive-"), "{server_log}");
+
         self.prepare("mv gone cache");
         assert_eq!(
             rerun.contains("--target "),

@@ -78,33 +78,31 @@ fn synchronous() -> peer::Result {
 fn a_plain_test_restarts_with_other_options_and_keeps_the_data() -> peer::Result {
     let redis = Redis::new();
     let port = redis.port;
-    assert_eq!([redis.ask("SET kept 1")?, redis.ask("SAVE")?], ["+OK"; 2]);
+    assert_eq!(redis.ask("SET kept 1")?, "+OK");
+    assert_eq!(redis.ask("SAVE")?, "+OK");
+
     // Redis accepts connections before it has loaded its data.
     let is_loaded = Ready::Check(async move || {
         support::ask(port, "EXISTS kept").is_ok_and(|reply| reply == ":1")
     });
-    block_on(
-        redis.peer.restart_with(
-            redis
-                .peer
-                .options()
-                .clone()
-                .arg("--databases")
-                .arg("1")
-                .ready(is_loaded),
-        ),
-    )?;
+    let options = redis
+        .peer
+        .options()
+        .clone()
+        .arg("--databases")
+        .arg("1")
+        .ready(is_loaded);
+    block_on(redis.peer.restart_with(options))?;
     assert!(redis.ask("SELECT 1")?.starts_with("-ERR"));
+
     block_on(redis.peer.stop())?;
-    assert_eq!(
-        redis
-            .peer
-            .all_output()
-            .iter()
-            .filter(|line| line.text().contains("Ready to accept"))
-            .count(),
-        2
-    );
+    let starts = redis
+        .peer
+        .all_output()
+        .iter()
+        .filter(|line| line.text().contains("Ready to accept"))
+        .count();
+    assert_eq!(starts, 2);
     Ok(())
 }
 
@@ -182,11 +180,10 @@ fn a_stripped_executable_recognises_plain_tests_by_their_names() {
 #[test]
 fn a_synchronous_test_has_a_timetrap() {
     let ran = failures::run(&["annotated_hangs"]);
+    assert_eq!(ran.code, Some(101), "{}", ran.text);
     assert!(
-        ran.code == Some(101)
-            && ran
-                .summary("annotated_hangs")
-                .contains(r#""verdict":"timed_out""#),
+        ran.summary("annotated_hangs")
+            .contains(r#""verdict":"timed_out""#),
         "{}",
         ran.text
     );
@@ -195,12 +192,8 @@ fn a_synchronous_test_has_a_timetrap() {
 #[test]
 fn the_static_of_an_annotated_test_serves_plain_tests() {
     let ran = failures::run(&["annotated_starts_the_static", "static_2"]);
-    assert_eq!(
-        (ran.code, ran.directories()),
-        (Some(0), vec![]),
-        "{}",
-        ran.text
-    );
+    assert_eq!(ran.code, Some(0), "{}", ran.text);
+    assert!(ran.directories().is_empty(), "{}", ran.text);
 }
 
 #[peer_test]
@@ -213,11 +206,8 @@ fn annotated_links_the_static() {
 fn a_test_that_misses_the_linked_server_of_an_annotated_test_says_why() {
     let ran = failures::run(&["annotated_links_the_static", "linked_2"]);
     let hint = "ended with test `annotated_links_the_static`, but a handle to it still exists";
-    assert!(
-        ran.code == Some(101) && ran.text.contains(hint),
-        "{}",
-        ran.text
-    );
+    assert_eq!(ran.code, Some(101), "{}", ran.text);
+    assert!(ran.text.contains(hint), "{}", ran.text);
 }
 
 #[test]

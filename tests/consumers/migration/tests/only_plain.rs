@@ -22,9 +22,6 @@ fn a_server_outlives_a_named_thread_in_a_stripped_executable() {
         &failures::changed_copy(r#"strip "$1""#),
         &["a_worker_starts_the_server"],
     );
-    assert!(
-        ran.code == Some(0) && ran.text.contains("1 passed"),
-        "{}",
-        ran.text
-    );
+    assert_eq!(ran.code, Some(0), "{}", ran.text);
+    assert!(ran.text.contains("1 passed"), "{}", ran.text);
 }

@@ -68,24 +68,18 @@ async fn stuck(nodes: Nodes) -> peer::Result {
 
 #[test]
 fn a_report_recognises_every_type() {
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command
+    let folder = priv_dir().unwrap();
+    let output = Command::new(std::env::current_exe().unwrap())
+        .args(["--ignored", "--exact", "stuck"])
         .env_clear()
-        .env("XDG_RUNTIME_DIR", priv_dir().unwrap())
-        .env("PEER_DUMP_DIR", priv_dir().unwrap());
-    let report = String::from_utf8(
-        command
-            .args(["--ignored", "--exact", "stuck"])
-            .output()
-            .unwrap()
-            .stdout,
-    )
-    .unwrap();
+        .env("XDG_RUNTIME_DIR", &folder)
+        .env("PEER_DUMP_DIR", &folder)
+        .output()
+        .unwrap();
+    let report = String::from_utf8(output.stdout).unwrap();
+
     // No node crashes, so the proof is that of a deadlock.
-    let is_proven =
-        support::has_proof(&support::bundle_files(&priv_dir().unwrap(), "summary.json").concat());
-    assert!(
-        is_proven && !report.contains(support::UNRECOGNISED),
-        "{report}"
-    );
+    let summary = support::bundle_files(&folder, "summary.json").concat();
+    assert!(support::has_proof(&summary), "{report}");
+    assert!(!report.contains(support::UNRECOGNISED), "{report}");
 }

@@ -36,10 +36,8 @@ async fn it_receives_and_sends_messages() -> peer::Result {
     let () = server
         .apply("shipped", "double", (replies.address(),))
         .await?;
-    assert_eq!(
-        [replies.recv().await?, mailbox("doubled").recv().await?],
-        [42, 42]
-    );
+    assert_eq!(replies.recv().await?, 42);
+    assert_eq!(mailbox::<u32>("doubled").recv().await?, 42);
     Ok(())
 }
 

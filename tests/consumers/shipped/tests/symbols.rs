@@ -35,16 +35,14 @@ fn test_code(executable: impl AsRef<std::path::Path>) -> Vec<&'static str> {
         defined.iter().any(|name| name.contains("peer_node")),
         "the executable has no symbols"
     );
+
     let wrappers = WRAPPERS
         .into_iter()
         .filter(|wrapper| defined.contains(wrapper));
-    wrappers
-        .chain(
-            TEST_CRATES
-                .into_iter()
-                .filter(|it| defined.iter().any(|name| name.contains(it))),
-        )
-        .collect()
+    let crates = TEST_CRATES
+        .into_iter()
+        .filter(|test_crate| defined.iter().any(|name| name.contains(test_crate)));
+    wrappers.chain(crates).collect()
 }
 
 #[test]

@@ -20,7 +20,9 @@ fn script(node: &peer::Member) -> String {
         .all()
         .map(|member| format!("{}=http://{}", member.ip(), member.addr(2380)))
         .collect();
-    let (etcd, ip, members) = (installed("/usr/bin/etcd"), node.ip(), members.join(","));
+    let etcd = installed("/usr/bin/etcd");
+    let ip = node.ip();
+    let members = members.join(",");
     format!(
         "mkdir founded && state=new || state=existing; exec {etcd:?} --name={ip} --data-dir=data \
         --initial-cluster={members} --initial-cluster-state=$state --strict-reconfig-check=false \
@@ -35,7 +37,9 @@ fn script(node: &peer::Member) -> String {
     shutdown = Shutdown::Signal(Signal::Kill, DEADLINE), timetrap = "15m")]
 async fn membership_changes_in_partitions_are_linearizable(nodes: Nodes) -> peer::Result {
     let missed = Arc::new(AtomicUsize::new(0));
-    let (count, members, same_members) = (Arc::clone(&missed), nodes.to_vec(), nodes.to_vec());
+    let count = Arc::clone(&missed);
+    let members = nodes.to_vec();
+    let same_members = nodes.to_vec();
     let leave = async move |node| {
         client::remove(&members, &node)
             .await
@@ -46,9 +50,12 @@ async fn membership_changes_in_partitions_are_linearizable(nodes: Nodes) -> peer
         std::fs::remove_dir_all(node.priv_dir()?.join("data"))?;
         client::add(&same_members, &node).await
     };
+
     let history = History::<Registers<u64>>::new().interval(Duration::from_millis(100));
     let clients = history.clients(nodes.len(), async |client| {
-        let (node, key, value) = (&nodes[client.rank()], client.key(), client.unique());
+        let node = &nodes[client.rank()];
+        let key = client.key();
+        let value = client.unique();
         client.read(&key, client::get(node, &key)).await;
         client
             .write(&key, value, client::put(node, &key, value))
@@ -58,6 +65,7 @@ async fn membership_changes_in_partitions_are_linearizable(nodes: Nodes) -> peer
     let workload = async {
         select! { ran = clients => ran, reached = enough => Ok(reached?) }
     };
+
     // A new member exits if it reaches no other. Each of these gaps is long enough for one of its
     // attempts.
     let nemesis = Nemesis::new(&nodes)
@@ -70,6 +78,7 @@ async fn membership_changes_in_partitions_are_linearizable(nodes: Nodes) -> peer
         .beside([Fault::custom("leave", leave, join).stops_node()])
         .run(300 * SECOND, workload)
         .await?;
+
     assert!(
         missed.load(SeqCst) >= 2,
         "too few removals happened during a partition"

@@ -16,19 +16,15 @@ fn server(node: &peer::Member, setting: &str) -> peer::Result<(std::path::PathBu
         .all()
         .map(|member| format!("nats://{}", member.addr(6222)))
         .collect();
-    let (rank, cluster) = (
-        node.rank(),
-        format!("cluster {{ name: c, port: 6222, routes: {routes:?} }}"),
-    );
+    let rank = node.rank();
+    let cluster = format!("cluster {{ name: c, port: 6222, routes: {routes:?} }}");
     let file = priv_dir()?.join(format!("{rank}.conf"));
-    std::fs::write(
-        &file,
-        format!("server_name: n{rank}, {cluster}, jetstream {{ store_dir: '.', {setting} }}"),
-    )?;
-    Ok((
-        installed(cached("peer-nats-2.10.27/usr/sbin/nats-server")),
-        ["-c".into(), file.display().to_string()],
-    ))
+    let config =
+        format!("server_name: n{rank}, {cluster}, jetstream {{ store_dir: '.', {setting} }}");
+    std::fs::write(&file, config)?;
+
+    let program = installed(cached("peer-nats-2.10.27/usr/sbin/nats-server"));
+    Ok((program, ["-c".into(), file.display().to_string()]))
 }
 
 /// Appends through all nodes before and after one fault, and then reads each replica.
@@ -45,6 +41,7 @@ async fn run(nodes: &Nodes, fault: Fault) -> peer::Result<History<Log<u64>>> {
         eventually(DEADLINE, || client::read(node, STREAM)).await?;
         node.disk().sync().await?; // Otherwise a power loss removes the whole stream.
     }
+
     let history = History::<Log<u64>>::new().timeout(5 * SECOND);
     let workload = history.clients(3, async |client| {
         let value = client.unique();
@@ -73,7 +70,8 @@ async fn run(nodes: &Nodes, fault: Fault) -> peer::Result<History<Log<u64>>> {
 
 #[peer_test(nodes = 3, network, disks, program = |node| server(node, "")?, timetrap = "5m")]
 async fn a_power_loss_loses_acknowledged_writes(nodes: Nodes) -> peer::Result {
-    assert_reports(&run(&nodes, Fault::power_off().of_all()).await?, "lost");
+    let history = run(&nodes, Fault::power_off().of_all()).await?;
+    assert_reports(&history, "lost");
     Ok(())
 }
 
@@ -88,10 +86,8 @@ async fn synced_writes_survive_a_power_loss(nodes: Nodes) -> peer::Result {
 /// The flip hits the oldest file of the stream. A server recovers from a flip in the newest file.
 #[peer_test(nodes = 3, network, disks, program = |node| server(node, ALWAYS)?, timetrap = "5m")]
 async fn replicas_diverge_after_a_bit_flip(nodes: Nodes) -> peer::Result {
-    assert_reports(
-        &run(&nodes, Fault::flip_bit("**/streams/events/msgs/1.blk")).await?,
-        "the replicas of clients",
-    );
+    let history = run(&nodes, Fault::flip_bit("**/streams/events/msgs/1.blk")).await?;
+    assert_reports(&history, "the replicas of clients");
     Ok(())
 }
 

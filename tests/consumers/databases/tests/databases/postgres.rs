@@ -48,10 +48,8 @@ fn workload(
     server: &Peer,
 ) -> Workload<Lists, impl Future<Output = peer::Result>> {
     let round = async move |client: Client<Lists>, idle: &mut _| {
-        let (steps, pause) = (
-            client.steps(2..=4),
-            Duration::from_millis([0, 0, 0, 10][client.random(4)]),
-        );
+        let steps = client.steps(2..=4);
+        let pause = Duration::from_millis([0, 0, 0, 10][client.random(4)]);
         client
             .transact(&steps, client::transact(server, idle, &steps, pause))
             .await;
@@ -103,7 +101,8 @@ async fn version_12_3_is_not_serializable() -> peer::Result {
 
 #[peer_test(network, timetrap = "5m")]
 async fn a_later_version_is_serializable() -> peer::Result {
-    let (server, history) = (start(debian(), "serializable").await?, fresh_keys());
+    let server = start(debian(), "serializable").await?;
+    let history = fresh_keys();
     workload(&history, &server).lasting(30 * SECOND).await?;
     history.check().await
 }

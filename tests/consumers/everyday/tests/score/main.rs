@@ -39,22 +39,24 @@ fn no_report_accuses_the_innocent() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("everyday");
     let runs = run::all(&CASES.map(|case| case.name), &folder);
     println!("the reports are in {}", folder.display());
-    let rows = CASES.iter().zip(&runs).map(|(case, ran)| {
+
+    let mut rows = Vec::new();
+    for (case, ran) in CASES.iter().zip(&runs) {
         assert!(ran.has_failed, "{} did not fail", case.name);
         let section = rule::section(&ran.output, case.name)
             .unwrap_or_else(|| panic!("{} has no report", case.name));
         let score = rule::score(case.kind, &case.labels(), &section);
-        Row {
+        rows.push(Row {
             name: case.name,
             kind: case.kind,
             score,
             lines: section.len(),
-        }
-    });
-    let rows: Vec<_> = rows.collect();
+        });
+    }
     print(&rows);
 
-    let (right, wrong) = (names(&rows, Score::Right), names(&rows, Score::Wrong));
+    let right = names(&rows, Score::Right);
+    let wrong = names(&rows, Score::Wrong);
     assert!(wrong.is_empty(), "these reports are wrong: {wrong:?}");
     let unexplained: Vec<_> = EXPLAINED
         .iter()
@@ -85,13 +87,15 @@ fn print(rows: &[Row]) {
         lines,
     } in rows
     {
-        let [kind, score] =
-            [format!("{kind:?}"), format!("{score:?}")].map(|word| word.to_lowercase());
+        let kind = format!("{kind:?}").to_lowercase();
+        let score = format!("{score:?}").to_lowercase();
         println!("{name:<44} {kind:<8} {score:<7} {lines:>5}");
     }
+
     let [right, silent, wrong] =
         [Score::Right, Score::Silent, Score::Wrong].map(|score| names(rows, score).len());
     println!("{right} right, {silent} silent, {wrong} wrong");
+
     let mut lines: Vec<_> = rows.iter().map(|row| row.lines).collect();
     lines.sort_unstable();
     let median = (lines[(lines.len() - 1) / 2] + lines[lines.len() / 2]) as f64 / 2.0;

@@ -28,10 +28,10 @@ pub fn section<'a>(output: &'a str, name: &str) -> Option<Vec<&'a str>> {
         format!("---- {name} stdout ----"),
     ];
     let lines: Vec<_> = output.lines().collect();
-    let lines = &lines[lines
+    let heading = lines
         .iter()
-        .rposition(|line| headings.iter().any(|heading| heading == line))?
-        + 1..];
+        .rposition(|line| headings.iter().any(|heading| heading == line))?;
+    let lines = &lines[heading + 1..];
     let end = lines
         .iter()
         .position(|line| line.trim_start().starts_with("rerun:"))?;
@@ -57,7 +57,8 @@ pub fn score(kind: Kind, labels: &Labels, section: &[&str]) -> Score {
         labels.places.iter().any(|place| has_place(line, place))
             || labels.messages.iter().any(|it| line.contains(it))
     });
-    match (kind, block.first().is_some_and(|line| accuses(line))) {
+    let is_accusation = block.first().is_some_and(|line| accuses(line));
+    match (kind, is_accusation) {
         (Kind::Healthy, false) => Score::Right,
         (Kind::Bug | Kind::Hang, _) if has_label => Score::Right,
         (_, true) => Score::Wrong,
@@ -135,9 +136,13 @@ fn the_first_block_decides() {
         ),
     ] {
         let section: Vec<_> = text.lines().collect();
-        let scores =
-            [Kind::Bug, Kind::Hang, Kind::Healthy].map(|kind| score(kind, &labels, &section));
-        assert_eq!(scores, [of_bug, of_bug, of_healthy], "{text}");
+        assert_eq!(score(Kind::Bug, &labels, &section), of_bug, "{text}");
+        assert_eq!(score(Kind::Hang, &labels, &section), of_bug, "{text}");
+        assert_eq!(
+            score(Kind::Healthy, &labels, &section),
+            of_healthy,
+            "{text}"
+        );
     }
 }
 

@@ -36,14 +36,11 @@ fn build() -> PathBuf {
     let arguments = [
         "test", "-p", "everyday", "--test", "cases", "--no-run", "--color", "never",
     ];
-    let text = String::from_utf8(
-        Command::new(env!("CARGO"))
-            .args(arguments)
-            .output()
-            .unwrap()
-            .stderr,
-    )
-    .unwrap();
+    let output = Command::new(env!("CARGO"))
+        .args(arguments)
+        .output()
+        .unwrap();
+    let text = String::from_utf8(output.stderr).unwrap();
     let path = text
         .split_once("Executable tests/cases/main.rs (")
         .and_then(|(_, rest)| rest.split_once(")\n"));
@@ -71,8 +68,11 @@ fn one(executable: &Path, name: &str, folder: &Path) -> Ran {
     let kept = output
         .lines()
         .filter_map(|line| Some(line.split_once(" directory: ")?.1));
-    kept.filter(|directory| Path::new(directory).parent() == folder.parent())
-        .for_each(|directory| drop(fs::remove_dir_all(directory)));
+    for directory in kept {
+        if Path::new(directory).parent() == folder.parent() {
+            let _ = fs::remove_dir_all(directory);
+        }
+    }
     Ran {
         has_failed: !status.success(),
         output,

@@ -17,6 +17,13 @@ pub struct Ran {
     bundles: PathBuf,
 }
 
+/// What a run leaves on the disk.
+#[derive(Debug, PartialEq)]
+struct Left {
+    directories: usize,
+    bundles: usize,
+}
+
 /// Runs the ignored tests that these arguments select, one after the other.
 pub fn run(arguments: &[&str]) -> Ran {
     run_executable(&std::env::current_exe().unwrap(), arguments)
@@ -27,14 +34,12 @@ pub fn changed_copy(change: &str) -> PathBuf {
     let own = std::env::current_exe().unwrap();
     let copy = priv_dir().unwrap().join(own.file_name().unwrap());
     let script = format!(r#"strip --strip-debug -o "$1" "$0" && {change}"#);
-    assert!(
-        Command::new("sh")
-            .args(["-c", &script])
-            .args([&own, &copy])
-            .status()
-            .unwrap()
-            .success()
-    );
+    let status = Command::new("sh")
+        .args(["-c", &script])
+        .args([&own, &copy])
+        .status()
+        .unwrap();
+    assert!(status.success(), "`{script}` has failed");
     copy
 }
 
@@ -71,7 +76,8 @@ fn finish(command: &mut Command) -> (Option<i32>, String) {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    let (pid, (sender, ended)) = (child.id(), mpsc::channel());
+    let pid = child.id();
+    let (sender, ended) = mpsc::channel();
     std::thread::spawn(move || {
         let output = child.wait_with_output().unwrap();
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -130,10 +136,8 @@ impl Ran {
     /// The line in which the report names the test's failure, if there is a report that blames no
     /// node.
     fn own_failure(&self, test: &str) -> Option<&str> {
-        let (summary, name) = (
-            self.summary(&format!("failures::{test}")),
-            format!("`failures::{test}`"),
-        );
+        let summary = self.summary(&format!("failures::{test}"));
+        let name = format!("`failures::{test}`");
         let line = self
             .section(test)
             .take_while(|line| !names_the_crash(line))
@@ -142,14 +146,41 @@ impl Ran {
     }
 
     #[track_caller]
-    fn has(&self, code: i32, directories: usize, bundles: usize) -> &Self {
-        let found = (self.code, self.directories().len(), self.reports().len());
-        assert_eq!(found, (Some(code), directories, bundles), "{}", self.text);
-        self
+    fn assert_printed(&self, part: &str) {
+        assert!(
+            self.text.contains(part),
+            "`{part}` is missing in:\n{}",
+            self.text
+        );
+    }
+
+    /// Asserts that the run has passed, and has left neither a directory nor a bundle.
+    #[track_caller]
+    fn assert_passed(&self) {
+        assert_eq!(self.code, Some(0), "{}", self.text);
+        self.assert_left(Left {
+            directories: 0,
+            bundles: 0,
+        });
     }
 
     #[track_caller]
-    fn is_headed_by_the_crash(&self, test: &str) {
+    fn assert_failed(&self, left: Left) {
+        assert_eq!(self.code, Some(101), "{}", self.text);
+        self.assert_left(left);
+    }
+
+    #[track_caller]
+    fn assert_left(&self, expected: Left) {
+        let found = Left {
+            directories: self.directories().len(),
+            bundles: self.reports().len(),
+        };
+        assert_eq!(found, expected, "{}", self.text);
+    }
+
+    #[track_caller]
+    fn assert_headed_by_the_crash(&self, test: &str) {
         let head = self.section(test).next().unwrap();
         assert!(names_the_crash(head), "{}", self.text);
         assert!(
@@ -166,11 +197,13 @@ impl Drop for Ran {
             .text
             .lines()
             .filter_map(|line| Some(PathBuf::from(line.split_once("kept directory: ")?.1)));
-        kept.chain(self.directories())
-            .for_each(|directory| drop(std::fs::remove_dir_all(directory)));
+        for directory in kept.chain(self.directories()) {
+            let _ = std::fs::remove_dir_all(directory); // It may be in both lists.
+        }
     }
 }
 
+/// Prints the directory of the test, for [`Ran::directories`].
 fn announced(redis: Redis) -> Redis {
     println!("DIRECTORY {}", priv_dir().unwrap().display());
     redis
@@ -218,19 +251,25 @@ fn panics_as_expected_after_a_crash() {
 #[test]
 fn a_crash_heads_the_report_and_fails_the_run() {
     for test in [
-        "panics",
-        "returns_a_failure",
-        "returns_another_error",
-        "passes",
+        "panics_after_a_crash",
+        "returns_a_failure_after_a_crash",
+        "returns_another_error_after_a_crash",
+        "passes_after_a_crash",
     ] {
-        let test = format!("{test}_after_a_crash");
-        run(&[&format!("failures::{test}")])
-            .has(101, 1, 1)
-            .is_headed_by_the_crash(&test);
+        let ran = run(&[&format!("failures::{test}")]);
+        ran.assert_failed(Left {
+            directories: 1,
+            bundles: 1,
+        });
+        ran.assert_headed_by_the_crash(test);
     }
-    run(&["panics_as_expected_after_a_crash"])
-        .has(101, 1, 2)
-        .is_headed_by_the_crash("panics_as_expected_after_a_crash");
+
+    let ran = run(&["panics_as_expected_after_a_crash"]);
+    ran.assert_failed(Left {
+        directories: 1,
+        bundles: 2,
+    });
+    ran.assert_headed_by_the_crash("panics_as_expected_after_a_crash");
 }
 
 #[test]
@@ -263,22 +302,20 @@ fn wrong_by_error() -> Result<(), &'static str> {
 #[test]
 fn a_run_that_passes_leaves_no_directory_and_no_bundle() {
     let ran = run(&["healthy_"]);
-    assert_eq!(
-        std::fs::read_dir(&ran.has(0, 0, 0).bundles)
-            .into_iter()
-            .flatten()
-            .count(),
-        0
-    );
+    ran.assert_passed();
+    let entries = std::fs::read_dir(&ran.bundles).into_iter().flatten();
+    assert_eq!(entries.count(), 0);
 }
 
 #[test]
 fn all_tests_of_a_failed_run_keep_their_directories() {
     let ran = run(&["healthy_passes", "wrong_by_panic"]);
-    let failure = ran
-        .has(101, 2, 1)
-        .own_failure("wrong_by_panic")
-        .expect(&ran.text);
+    ran.assert_failed(Left {
+        directories: 2,
+        bundles: 1,
+    });
+
+    let failure = ran.own_failure("wrong_by_panic").expect(&ran.text);
     assert!(
         failure.starts_with("test `failures::wrong_by_panic` panicked at"),
         "{}",
@@ -294,33 +331,40 @@ fn all_tests_of_a_failed_run_keep_their_directories() {
         "{}",
         ran.text
     );
+
     // With `--show-output`, each test's section has the output of its own server.
     let (passed, failed) = ran.text.split_once("\nfailures:\n").unwrap();
     let failed = failed.split_once("======== report ").unwrap().0;
-    assert_eq!(
-        [passed, failed].map(|it| it.matches("Ready to accept").count()),
-        [1, 1],
-        "{}",
-        ran.text
-    );
+    for section in [passed, failed] {
+        assert_eq!(
+            section.matches("Ready to accept").count(),
+            1,
+            "{}",
+            ran.text
+        );
+    }
 }
 
 #[test]
 fn a_test_that_returns_an_error_of_its_own_has_a_report_if_it_runs_alone() {
-    run(&["--exact", "failures::wrong_by_error"]).has(101, 1, 1);
+    run(&["--exact", "failures::wrong_by_error"]).assert_failed(Left {
+        directories: 1,
+        bundles: 1,
+    });
+
     let ran = run(&["wrong_by_error", "healthy_passes"]);
-    let parent = ran.has(101, 2, 0).directories()[0]
-        .parent()
-        .unwrap()
-        .display()
-        .to_string();
-    assert!(
-        ran.text
-            .contains(&format!("keep their directories in {parent}\n")),
-        "{}",
-        ran.text
-    );
-    run(&["wrong_by_error", "wrong_by_panic"]).has(101, 2, 1);
+    ran.assert_failed(Left {
+        directories: 2,
+        bundles: 0,
+    });
+    let directories = ran.directories();
+    let parent = directories[0].parent().unwrap().display();
+    ran.assert_printed(&format!("keep their directories in {parent}\n"));
+
+    run(&["wrong_by_error", "wrong_by_panic"]).assert_failed(Left {
+        directories: 2,
+        bundles: 1,
+    });
 }
 
 #[test]
@@ -333,7 +377,12 @@ fn mistaken_by_failure() -> peer::Result {
 #[test]
 fn a_test_that_returns_a_failure_has_a_report() {
     let ran = run(&["mistaken_by_failure", "healthy_passes"]);
-    let failure = ran.has(101, 2, 1).own_failure("mistaken_by_failure");
+    ran.assert_failed(Left {
+        directories: 2,
+        bundles: 1,
+    });
+
+    let failure = ran.own_failure("mistaken_by_failure");
     assert!(
         failure.is_some_and(|line| line.contains("support/failures.rs:")),
         "{}",
@@ -353,12 +402,15 @@ fn order_1_leaves_its_server() {
 #[ignore = "run by the test below"]
 fn order_2_finds_it_gone() {
     let pid = *PID.lock().unwrap();
-    assert!(pid > 0 && !Path::new(&format!("/proc/{pid}")).exists());
+    assert!(pid > 0);
+    assert!(!Path::new(&format!("/proc/{pid}")).exists());
 }
 
 #[test]
 fn a_server_ends_with_its_plain_test() {
-    assert!(run(&["order_"]).has(0, 0, 0).text.contains("2 passed"));
+    let ran = run(&["order_"]);
+    ran.assert_passed();
+    ran.assert_printed("2 passed");
 }
 
 #[test]
@@ -377,13 +429,11 @@ fn give_up() {
 #[test]
 fn peer_down_crash_ends_the_waits_of_a_plain_test_and_fails_the_run() {
     let ran = run(&["waits_for_ever_after"]);
-    assert!(
-        ran.has(101, 0, 1)
-            .text
-            .contains("a linked peer went down, so the run fails"),
-        "{}",
-        ran.text
-    );
+    ran.assert_failed(Left {
+        directories: 0,
+        bundles: 1,
+    });
+    ran.assert_printed("a linked peer went down, so the run fails");
 }
 
 #[test]
@@ -394,9 +444,12 @@ fn a_thread_loses_its_server() {
 
 #[test]
 fn the_crash_of_a_server_of_a_thread_fails_the_run() {
-    run(&["a_thread_loses_its_server"])
-        .has(101, 0, 1)
-        .is_headed_by_the_crash("a_thread_loses_its_server");
+    let ran = run(&["a_thread_loses_its_server"]);
+    ran.assert_failed(Left {
+        directories: 0,
+        bundles: 1,
+    });
+    ran.assert_headed_by_the_crash("a_thread_loses_its_server");
 }
 
 #[test]
@@ -406,14 +459,14 @@ fn a_libtest_with_other_function_names_hides_no_crash() {
         objcopy --redefine-syms="$1.names" "$1""#,
     );
     let ran = run_executable(&copy, &["failures::passes_after_a_crash", "healthy_passes"]);
-    ran.has(101, 2, 1)
-        .is_headed_by_the_crash("passes_after_a_crash");
+    ran.assert_failed(Left {
+        directories: 2,
+        bundles: 1,
+    });
+    ran.assert_headed_by_the_crash("passes_after_a_crash");
     let ran = run_executable(&copy, &["a_thread_loses_its_server"]);
-    assert!(
-        ran.code == Some(101) && ran.text.contains("did not expect this, so the run fails"),
-        "{}",
-        ran.text
-    );
+    assert_eq!(ran.code, Some(101), "{}", ran.text);
+    ran.assert_printed("did not expect this, so the run fails");
 }
 
 #[test]
@@ -425,19 +478,13 @@ fn a_stripped_and_renamed_executable_hides_no_crash() {
         "a_thread_loses_its_server",
     ] {
         let ran = run_executable(&copy, &[test]);
-        assert!(
-            ran.code == Some(101) && names_the_crash(&ran.text),
-            "{}",
-            ran.text
-        );
+        assert_eq!(ran.code, Some(101), "{}", ran.text);
+        assert!(names_the_crash(&ran.text), "{}", ran.text);
     }
     for tests in ["healthy_", "order_"] {
-        assert!(
-            run_executable(&copy, &[tests])
-                .has(0, 0, 0)
-                .text
-                .contains("2 passed")
-        );
+        let ran = run_executable(&copy, &[tests]);
+        ran.assert_passed();
+        ran.assert_printed("2 passed");
     }
 }
 
@@ -478,24 +525,21 @@ fn static_4_knows_only_its_port() {
 
 #[test]
 fn a_static_server_keeps_its_directory_until_the_executable_exits() {
-    assert!(
-        run(&["static_1", "static_2"])
-            .has(0, 0, 0)
-            .text
-            .contains("2 passed")
-    );
+    let ran = run(&["static_1", "static_2"]);
+    ran.assert_passed();
+    ran.assert_printed("2 passed");
 }
 
 #[test]
 fn a_test_that_fails_after_the_crash_of_a_static_server_reports_it() {
     let ran = run(&["static_1", "static_3", "static_4"]);
-    ran.has(101, 1, 1)
-        .is_headed_by_the_crash("static_4_knows_only_its_port");
-    assert!(
-        ran.text.contains(" shared with other tests:"),
-        "{}",
-        ran.text
-    );
+    ran.assert_failed(Left {
+        directories: 1,
+        bundles: 1,
+    });
+    ran.assert_headed_by_the_crash("static_4_knows_only_its_port");
+    ran.assert_printed(" shared with other tests:");
+
     // This test has a healthy server of its own, and its failure is not about a connection.
     let ran = run(&["static_1", "static_3", "wrong_by_panic"]);
     assert!(ran.own_failure("wrong_by_panic").is_some(), "{}", ran.text);
@@ -504,8 +548,10 @@ fn a_test_that_fails_after_the_crash_of_a_static_server_reports_it() {
         "{}",
         ran.text
     );
+
     let ran = run(&["static_1", "static_3"]);
-    assert!(names_the_crash(&ran.has(0, 0, 0).text), "{}", ran.text);
+    ran.assert_passed();
+    assert!(names_the_crash(&ran.text), "{}", ran.text);
 }
 
 pub static LINKED: LazyLock<Redis> = LazyLock::new(|| announced(Redis::new()));
@@ -531,19 +577,15 @@ fn linked_3_crashes_it() {
 #[test]
 fn a_linked_server_in_a_static_outlives_its_plain_test() {
     let ran = run(&["linked_1", "linked_2"]);
-    assert!(
-        ran.has(0, 0, 0)
-            .text
-            .contains("if several tests share this server, start it with `peer::start`"),
-        "{}",
-        ran.text
-    );
-    assert!(
-        run(&["linked_1", "linked_3"])
-            .has(101, 1, 0)
-            .text
-            .contains("no test expected this, so the run fails")
-    );
+    ran.assert_passed();
+    ran.assert_printed("if several tests share this server, start it with `peer::start`");
+
+    let ran = run(&["linked_1", "linked_3"]);
+    ran.assert_failed(Left {
+        directories: 1,
+        bundles: 0,
+    });
+    ran.assert_printed("no test expected this, so the run fails");
 }
 
 #[test]
@@ -558,11 +600,11 @@ fn logs_a_handled_failure() {
 #[test]
 fn a_failure_that_a_test_only_logs_is_not_reported() {
     let ran = run(&["logs_a_handled_failure", "wrong_by_panic"]);
-    assert!(
-        ran.has(101, 2, 1).reports()[0].contains("wrong_by_panic"),
-        "{}",
-        ran.text
-    );
+    ran.assert_failed(Left {
+        directories: 2,
+        bundles: 1,
+    });
+    assert!(ran.reports()[0].contains("wrong_by_panic"), "{}", ran.text);
 }
 
 #[test]
@@ -578,7 +620,10 @@ fn passes_on_a_panic() {
 
 #[test]
 fn a_test_that_passes_on_the_panic_of_a_thread_has_a_report() {
-    run(&["passes_on_a_panic"]).has(101, 1, 1);
+    run(&["passes_on_a_panic"]).assert_failed(Left {
+        directories: 1,
+        bundles: 1,
+    });
 }
 
 #[test]
@@ -590,14 +635,11 @@ fn static_5_restarts_it() {
 #[test]
 fn a_restart_does_not_hide_the_crash_of_a_static_server() {
     let ran = run(&["static_1", "static_3", "static_5"]);
-    assert!(
-        ran.has(0, 0, 0).text.contains(&format!(
-            "{}; it is not linked to a test",
-            Reason::Killed(11)
-        )),
-        "{}",
-        ran.text
-    );
+    ran.assert_passed();
+    ran.assert_printed(&format!(
+        "{}; it is not linked to a test",
+        Reason::Killed(11)
+    ));
 }
 
 static TOOL: OnceLock<Peer> = OnceLock::new();
@@ -627,18 +669,11 @@ fn tool_2_is_wrong() {
 fn the_exit_status_of_a_tool_is_not_blamed() {
     let ran = run(&["tool_1", "tool_2"]);
     // Only the list of nodes and the warning at the exit mention it.
-    assert!(
-        ran.code == Some(101) && ran.text.matches(&Reason::Exited(1).to_string()).count() == 2,
-        "{}",
-        ran.text
-    );
+    let mentions = ran.text.matches(&Reason::Exited(1).to_string()).count();
+    assert_eq!(mentions, 2, "{}", ran.text);
+    assert_eq!(ran.code, Some(101), "{}", ran.text);
     assert!(ran.own_failure("tool_2_is_wrong").is_some(), "{}", ran.text);
-    assert!(
-        ran.text
-            .contains("no match; the test neither requested nor read this exit"),
-        "{}",
-        ran.text
-    );
+    ran.assert_printed("no match; the test neither requested nor read this exit");
 }
 
 #[test]
@@ -651,7 +686,10 @@ fn panics_with_the_lock_of_standard_error() {
 
 #[test]
 fn live_output_does_not_block_the_peers() {
-    run(&["panics_with_the_lock", "--nocapture"]).has(101, 1, 1);
+    run(&["panics_with_the_lock", "--nocapture"]).assert_failed(Left {
+        directories: 1,
+        bundles: 1,
+    });
 }
 
 #[test]
@@ -669,7 +707,11 @@ fn exits_while_a_server_is_down() {
 #[test]
 fn an_exit_does_not_hide_the_crash_in_a_running_test() {
     let ran = run(&["exits_while_a_server_is_down", "--nocapture"]);
-    assert!(names_the_crash(&ran.has(101, 1, 0).text), "{}", ran.text);
+    ran.assert_failed(Left {
+        directories: 1,
+        bundles: 0,
+    });
+    assert!(names_the_crash(&ran.text), "{}", ran.text);
 }
 
 #[test]
@@ -689,7 +731,8 @@ fn forks() {
         0 => std::process::exit(0),
         child => unsafe { waitpid(child, &raw mut status, 0) },
     };
-    assert_eq!((status, &*redis.ask("PING").unwrap()), (0, "+PONG"));
+    assert_eq!(status, 0);
+    assert_eq!(&*redis.ask("PING").unwrap(), "+PONG");
 }
 
 #[test]
@@ -711,5 +754,6 @@ fn keeps_its_server_in_a_thread_local() {
 #[test]
 fn a_test_may_fork_and_may_end_its_server_in_a_thread_local() {
     let ran = run(&["failures::forks", "keeps_its_server_in_a_thread_local"]);
-    assert!(ran.has(0, 0, 0).text.contains("2 passed"), "{}", ran.text);
+    ran.assert_passed();
+    ran.assert_printed("2 passed");
 }

@@ -75,13 +75,9 @@ impl Redis {
         assert_eq!(self.ask("CONFIG SET crash-log-enabled no").unwrap(), "+OK");
         let mut connection = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
         let kill = format!("kill -SEGV {}", self.peer.os_pid().unwrap());
-        assert!(
-            Command::new("sh")
-                .args(["-c", &kill])
-                .status()
-                .unwrap()
-                .success()
-        );
+        let status = Command::new("sh").args(["-c", &kill]).status().unwrap();
+        assert!(status.success(), "`{kill}` has failed");
+
         connection
             .set_read_timeout(Some(Duration::from_secs(60)))
             .unwrap();

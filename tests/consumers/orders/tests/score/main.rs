@@ -92,44 +92,51 @@ fn run(runner: &[&str]) -> Vec<Report> {
         .unwrap();
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     fs::write(folder.with_extension("txt"), &text).unwrap();
-    let report = |(bundle, summary): (PathBuf, Value)| {
-        summary["directory"]
-            .as_str()
-            .inspect(|kept| drop(fs::remove_dir_all(kept)));
-        let before = &text[..text
-            .find(&format!("its bundle: {}/", bundle.display()))
-            .unwrap()];
-        let first = summary["cause"].as_str().unwrap().lines().next().unwrap();
-        // The last two lines have the bundle and the command.
-        Report {
-            lines: before[before.rfind(first).unwrap()..].matches('\n').count() + 2,
-            summary,
+
+    let mut reports = Vec::new();
+    for (bundle, summary) in summaries(&folder) {
+        // A failed test keeps its directory.
+        if let Some(kept) = summary["directory"].as_str() {
+            let _ = fs::remove_dir_all(kept);
         }
-    };
-    summaries(&folder).into_iter().map(report).collect()
+        let lines = count_report_lines(&text, &bundle, &summary);
+        reports.push(Report { summary, lines });
+    }
+    reports
+}
+
+/// How many lines of the runner's `output` the report with this bundle has.
+fn count_report_lines(output: &str, bundle: &Path, summary: &Value) -> usize {
+    let first_line = summary["cause"].as_str().unwrap().lines().next().unwrap();
+    let end = output
+        .find(&format!("its bundle: {}/", bundle.display()))
+        .unwrap();
+    let start = output[..end].rfind(first_line).unwrap();
+    // The last two lines have the bundle and the command.
+    output[start..end].matches('\n').count() + 2
 }
 
 /// Prints the score, and returns the reports that are wrong or lack their fact.
 fn score(reports: &[Report]) -> Vec<String> {
-    let of = |test: &str| reports.iter().find(|report| report.summary["name"] == test);
+    let report_of = |test: &str| reports.iter().find(|report| report.summary["name"] == test);
     let mut missed = Vec::new();
     for bug in &BUGS {
-        let place = of(bug.test).and_then(|report| report.place_of_fact(bug));
+        let place = report_of(bug.test).and_then(|report| report.place_of_fact(bug));
         let shown = place.as_deref().unwrap_or("not in the first block");
         println!("{:<64} {shown}", bug.test);
-        let is_lost = place.is_none() && !UNEXPLAINED.contains(&bug.test);
-        missed.extend(is_lost.then(|| format!("{} lacks its fact", bug.test)));
-        let is_wrong = of(bug.test).is_some_and(|report| report.accuses_other_than(bug.programs));
-        missed.extend(is_wrong.then(|| format!("{} accuses the wrong program", bug.test)));
+        if place.is_none() && !UNEXPLAINED.contains(&bug.test) {
+            missed.push(format!("{} lacks its fact", bug.test));
+        }
+        if report_of(bug.test).is_some_and(|report| report.accuses_other_than(bug.programs)) {
+            missed.push(format!("{} accuses the wrong program", bug.test));
+        }
     }
     for test in WRONG_TESTS {
-        let report = of(test).expect(test);
+        let report = report_of(test).expect(test);
         println!("{test:<64} messages: {}", report.messages().count());
-        missed.extend(
-            report
-                .accuses_other_than(&[])
-                .then(|| format!("{test} accuses a healthy program")),
-        );
+        if report.accuses_other_than(&[]) {
+            missed.push(format!("{test} accuses a healthy program"));
+        }
     }
     for report in reports.iter().filter(|it| !it.begins_with_certainty()) {
         missed.push(format!("{} begins with a guess", report.summary["name"]));
@@ -143,9 +150,12 @@ fn score(reports: &[Report]) -> Vec<String> {
 
 #[test]
 fn reports_have_the_decisive_fact_and_accuse_no_innocent_program() {
-    let missed = [&["test"][..], &["nextest", "run"]].map(|runner| {
+    let mut missed = Vec::new();
+    for runner in [&["test"][..], &["nextest", "run"]] {
         println!("model-labelled cases under `cargo {}`", runner[0]);
-        score(&run(runner))
-    });
-    assert!(missed.iter().all(Vec::is_empty), "{missed:#?}");
+        for problem in score(&run(runner)) {
+            missed.push(format!("cargo {}: {problem}", runner[0]));
+        }
+    }
+    assert!(missed.is_empty(), "{missed:#?}");
 }

@@ -95,7 +95,8 @@ impl Run {
     fn passes_and_leaves_nothing(mut self) {
         let status = self.wait();
         let output = self.output();
-        assert!(status.success() && output.contains(" 1 passed"), "{output}");
+        assert!(status.success(), "{output}");
+        assert!(output.contains(" 1 passed"), "{output}");
         self.leaves_nothing();
     }
 }

@@ -26,20 +26,19 @@ async fn constructors_run_in_a_node_with_each_connection() -> peer::Result {
 async fn a_node_is_paused_killed_and_restarted() -> peer::Result {
     let node = ct_peer!().await?;
     node.pause().await?;
-    assert!(
-        node.call(registered, ())
-            .timeout(Duration::from_millis(50))
-            .await
-            .unwrap_err()
-            .is_timeout()
-    );
+    let reply = node
+        .call(registered, ())
+        .timeout(Duration::from_millis(50))
+        .await;
+    assert!(reply.unwrap_err().is_timeout());
+
     node.resume().await?;
     assert_eq!(node.call(registered, ()).await?, 1);
+
     node.kill().await?;
-    assert_eq!(
-        node.call(registered, ()).await.unwrap_err().down_reason(),
-        Some(&Reason::Killed(9))
-    );
+    let error = node.call(registered, ()).await.unwrap_err();
+    assert_eq!(error.down_reason(), Some(&Reason::Killed(9)));
+
     node.restart().await?;
     assert_eq!(node.call(registered, ()).await?, 1);
     Ok(())
@@ -58,10 +57,9 @@ async fn a_server_sees_its_arguments_and_stops_in_order() -> peer::Result {
     let result: u16 = server
         .apply("server", "describe", (replies.address(),))
         .await?;
-    assert_eq!(
-        (result, &*replies.recv().await?),
-        (7, r#"true ["a"] 127.0.0.1"#)
-    );
+    assert_eq!(result, 7);
+    assert_eq!(replies.recv().await?, r#"true ["a"] 127.0.0.1"#);
+
     server.stop().await?;
     server.wait_for_line("stops").await?;
     Ok(())

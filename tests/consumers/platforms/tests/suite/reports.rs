@@ -12,14 +12,11 @@ const MAIN: (&str, &str) = ("main.rs", include_str!("../../src/main.rs"));
 
 /// The source location of the line that ends with this comment.
 fn line((file, source): (&str, &str), comment: &str) -> String {
-    format!(
-        "{file}:{}:",
-        source
-            .lines()
-            .position(|line| line.ends_with(comment))
-            .unwrap()
-            + 1
-    )
+    let index = source
+        .lines()
+        .position(|line| line.ends_with(comment))
+        .unwrap();
+    format!("{file}:{}:", index + 1)
 }
 
 /// Runs a test that must fail and leave a bundle. Returns its output and its `summary.json`.
@@ -35,7 +32,8 @@ fn report(test: &str) -> peer::Result<(String, String)> {
         .filter(|line| line.ends_with("/index.html"))
         .find_map(|line| Some(&line[line.find('/')?..]));
     let page = Path::new(page.expect(&text));
-    assert!(!output.status.success() && page.exists(), "{text}");
+    assert!(!output.status.success(), "{text}");
+    assert!(page.exists(), "{text}");
     let summary = std::fs::read_to_string(page.with_file_name("summary.json"))?;
     Ok((text, summary))
 }
@@ -69,10 +67,8 @@ async fn a_deadlock_times_out_and_with_glibc_has_its_line() -> peer::Result {
     let (text, summary) = report("deadlocking")?;
     let is_explained =
         summary.contains(r#""class":"proof""#) && text.contains(&line(OWN, "// the deadlock"));
-    assert!(
-        text.contains("take_a_lock") && is_explained != is_portable(),
-        "{text}"
-    );
+    assert!(text.contains("take_a_lock"), "{text}");
+    assert_eq!(is_explained, !is_portable(), "{text}");
     Ok(())
 }
 
@@ -95,10 +91,9 @@ fn a_thread_belongs_to_its_test_or_the_run_warns() {
 #[peer_test]
 #[ignore = "runs for another test"]
 fn on_a_thread() -> peer::Result {
-    assert_eq!(
-        std::thread::spawn(priv_dir).join().unwrap()? == priv_dir()?,
-        !is_portable()
-    );
+    let of_thread = std::thread::spawn(priv_dir).join().unwrap()?;
+    let belongs_to_test = of_thread == priv_dir()?;
+    assert_eq!(belongs_to_test, !is_portable());
     Ok(())
 }
 
@@ -108,10 +103,8 @@ fn a_foreign_error_fails_a_plain_test_and_with_glibc_leaves_a_bundle() -> peer::
         .env("PEER_DUMP_DIR", priv_dir()?)
         .output()?;
     let text = String::from_utf8([output.stdout, output.stderr].concat())?;
-    assert!(
-        !output.status.success() && text.contains("a wrong total"),
-        "{text}"
-    );
+    assert!(!output.status.success(), "{text}");
+    assert!(text.contains("a wrong total"), "{text}");
     assert_eq!(text.contains("/index.html"), !is_portable(), "{text}");
     Ok(())
 }

@@ -97,6 +97,8 @@ async fn with_a_killed_creator(nodes: Nodes) -> peer::Result {
 fn only_the_segments_and_the_marked_semaphores_of_peers_are_removed() {
     let mut command = child::command("resources::with_a_killed_creator");
     let output = command.arg("--nocapture").output().unwrap();
+
+    // The removal of an object succeeds only if the run has left it.
     let mut was_left = Vec::new();
     for line in String::from_utf8_lossy(&output.stdout).lines() {
         // SAFETY: `IPC_RMID` reads no further argument.
@@ -111,5 +113,20 @@ fn only_the_segments_and_the_marked_semaphores_of_peers_are_removed() {
         };
         was_left.push(result == 0);
     }
-    assert_eq!(was_left, [false, true, false, true, true], "{output:?}");
+
+    let [
+        segment_of_node,
+        segment_of_test,
+        marked_set_of_node,
+        unmarked_set_of_node,
+        marked_set_of_test,
+    ] = was_left[..]
+    else {
+        panic!("the run has not printed five objects: {output:?}");
+    };
+    assert!(!segment_of_node, "{output:?}");
+    assert!(segment_of_test, "{output:?}");
+    assert!(!marked_set_of_node, "{output:?}");
+    assert!(unmarked_set_of_node, "{output:?}");
+    assert!(marked_set_of_test, "{output:?}");
 }

@@ -1,7 +1,7 @@
 //! Kills a test executable or its runner, and checks that all below it ends. `KILLS=500` repeats
 //! that more often.
 //!
-//! Each process holds a *lifeline*, a connection to the test. Its end proves the end of the
+//! Each process holds a lifeline, a connection to the test. Its end proves the end of the
 //! process.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -15,12 +15,33 @@ use peer::prelude::*;
 
 use crate::child;
 
-/// What a node starts: whether it leaves the session, clears its environment, and loses its parent.
-/// A process that does all three can escape the portable back end.
-const DESCENDANTS: [(&str, [bool; 3]); 3] = [
-    ("child", [false, false, false]),
-    ("daemon", [true, false, true]),
-    ("orphan without variables", [false, true, true]),
+/// A process that a node starts. One with all three properties can escape the portable back end.
+struct Descendant {
+    name: &'static str,
+    has_own_session: bool,
+    has_no_variables: bool,
+    is_orphan: bool,
+}
+
+const DESCENDANTS: [Descendant; 3] = [
+    Descendant {
+        name: "child",
+        has_own_session: false,
+        has_no_variables: false,
+        is_orphan: false,
+    },
+    Descendant {
+        name: "daemon",
+        has_own_session: true,
+        has_no_variables: false,
+        is_orphan: true,
+    },
+    Descendant {
+        name: "orphan without variables",
+        has_own_session: false,
+        has_no_variables: true,
+        is_orphan: true,
+    },
 ];
 /// The origin, two nodes and a program have lifelines, too.
 const LIFELINES: usize = DESCENDANTS.len() + 4;
@@ -28,7 +49,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 #[peer_test(timetrap = "10m")]
 async fn nothing_survives_sigkill() -> peer::Result {
-    let (socket, cargo) = (priv_dir()?.join("s"), priv_dir()?.join("cargo"));
+    let socket = priv_dir()?.join("s");
+    let cargo = priv_dir()?.join("cargo");
     let listener = UnixListener::bind(&socket)?;
     // The keeper recognises a runner by its name.
     fs::hard_link(env::current_exe()?, &cargo).or_else(|_| copy_executable(&cargo))?;
@@ -45,6 +67,7 @@ async fn nothing_survives_sigkill() -> peer::Result {
             .env("XDG_RUNTIME_DIR", priv_dir()?)
             .stdout(Stdio::null())
             .spawn()?;
+
         // Later rounds kill while processes start. A lifeline that arrives late is checked in the
         // next round.
         let count = if round < 2 {
@@ -56,8 +79,10 @@ async fn nothing_survives_sigkill() -> peer::Result {
             .incoming()
             .take(count)
             .collect::<io::Result<Vec<_>>>()?;
+
         victim.kill()?;
         victim.wait()?;
+
         listener.set_nonblocking(true)?;
         while let Some(lifeline) = lifelines.pop().or_else(|| Some(listener.accept().ok()?.0)) {
             await_end(lifeline).map_err(|error| format!("round {round}: {error}"))?;
@@ -81,7 +106,8 @@ fn await_end(lifeline: UnixStream) -> peer::Result {
     lifeline.set_nonblocking(false)?;
     // macOS refuses the option if the other end is closed. Then no read waits.
     let _ = lifeline.set_read_timeout(Some(PATIENCE));
-    let (mut reader, mut name) = (BufReader::new(lifeline), String::new());
+    let mut reader = BufReader::new(lifeline);
+    let mut name = String::new();
     reader.read_line(&mut name)?;
     reader
         .read_to_end(&mut Vec::new())
@@ -106,20 +132,20 @@ fn connect() -> peer::Result {
 
 #[remote]
 fn start_descendants() -> peer::Result {
-    for (name, [has_own_session, is_bare, is_orphan]) in DESCENDANTS {
+    for process in DESCENDANTS {
         let mut command = child::command("teardown::descendant");
-        if is_bare {
+        if process.has_no_variables {
             command.env_clear();
         }
         // SAFETY: these calls are async-signal-safe.
         unsafe {
             command.pre_exec(move || {
-                if has_own_session {
+                if process.has_own_session {
                     libc::setsid();
-                } else if is_orphan {
+                } else if process.is_orphan {
                     libc::setpgid(0, 0);
                 }
-                if is_orphan && libc::fork() != 0 {
+                if process.is_orphan && libc::fork() != 0 {
                     libc::_exit(0);
                 }
                 Ok(())
@@ -127,7 +153,7 @@ fn start_descendants() -> peer::Result {
         }
         command
             .env("SOCKET", env::var("SOCKET")?)
-            .env("NAME", name)
+            .env("NAME", process.name)
             .stdout(Stdio::null())
             .spawn()?;
     }

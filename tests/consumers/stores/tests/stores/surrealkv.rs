@@ -27,35 +27,43 @@ async fn has(key: u32) -> peer::Result<bool> {
         .is_some_and(|row| *row == value(key)))
 }
 
-/// Fails the second of three commits. Returns whether the two acknowledged ones survive a power
-/// loss.
+/// Which of the acknowledged commits have survived.
+struct Survivors {
+    before_fault: bool,
+    after_fault: bool,
+}
+
+/// Fails the second of three commits, and then cuts the power.
 async fn survivors(
     node: &Peer,
     fault: impl Future<Output = Result<(), peer::Error>>,
-) -> peer::Result<[bool; 2]> {
+) -> peer::Result<Survivors> {
     node.call(put, (1,)).await?;
     fault.await?;
-    assert!(
-        node.call(put, (2,))
-            .await
-            .is_err_and(|error| error.is_returned())
-    );
+    let failed = node.call(put, (2,)).await;
+    assert!(failed.is_err_and(|error| error.is_returned()));
     node.disk().heal().await?;
     node.call(put, (3,)).await?;
+
     node.power_off().await?;
     node.restart().await?;
-    Ok([node.call(has, (1,)).await?, node.call(has, (3,)).await?])
+    Ok(Survivors {
+        before_fault: node.call(has, (1,)).await?,
+        after_fault: node.call(has, (3,)).await?,
+    })
 }
 
 #[peer_test(nodes = 2, disks)]
 async fn a_commit_after_dropped_pages_is_lost(nodes: Nodes) -> peer::Result {
-    assert_eq!(
-        survivors(&nodes[0], nodes[0].disk().fail_syncs()).await?,
-        [true, true]
-    );
-    assert_eq!(
-        survivors(&nodes[1], nodes[1].disk().fail_syncs_and_drop_pages()).await?,
-        [true, false]
+    let with_pages = survivors(&nodes[0], nodes[0].disk().fail_syncs()).await?;
+    assert!(with_pages.before_fault);
+    assert!(with_pages.after_fault);
+
+    let without_pages = survivors(&nodes[1], nodes[1].disk().fail_syncs_and_drop_pages()).await?;
+    assert!(without_pages.before_fault);
+    assert!(
+        !without_pages.after_fault,
+        "the bug has not lost the commit"
     );
     Ok(())
 }

@@ -18,13 +18,8 @@ const SILENCE: Duration = Duration::from_secs(1);
 pub async fn get(node: &Peer, key: &str) -> io::Result<Option<u64>> {
     let reply = post(node, "kv/range", json!({ "key": BASE64.encode(key) })).await?;
     let decode = |value| {
-        u64::from_be_bytes(
-            BASE64
-                .decode(value)
-                .expect("base64")
-                .try_into()
-                .expect("8 bytes"),
-        )
+        let bytes = BASE64.decode(value).expect("base64");
+        u64::from_be_bytes(bytes.try_into().expect("8 bytes"))
     };
     Ok(reply["kvs"][0]["value"].as_str().map(decode))
 }
@@ -114,16 +109,15 @@ fn peer_url(node: &Peer) -> String {
 }
 
 async fn post(node: &Peer, path: &str, body: Value) -> io::Result<Value> {
-    let (mut stream, body, mut reply) = (
-        TcpStream::connect(node.addr(2379)).await?,
-        body.to_string(),
-        String::new(),
-    );
+    let mut stream = TcpStream::connect(node.addr(2379)).await?;
+    let body = body.to_string();
     let request = format!(
         "POST /v3/{path} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     );
     stream.write_all(request.as_bytes()).await?;
+
+    let mut reply = String::new();
     timeout(SILENCE, stream.read_to_string(&mut reply)).await??;
     match reply.split_once("\r\n\r\n") {
         Some((head, body)) if head.contains(" 200 OK") => Ok(serde_json::from_str(body)?),

@@ -61,7 +61,9 @@ pub async fn read(node: &Peer, stream: &str) -> Result<Vec<(u64, u64)>> {
             .nth(5)
             .ok_or("no sequence number")?
             .parse()?;
-        records.extend(body.as_u64().map(|value| (sequence, value)));
+        if let Some(value) = body.as_u64() {
+            records.push((sequence, value));
+        }
     }
 }
 
@@ -100,11 +102,10 @@ impl Connection {
             let subject = unique_subject();
             let config = json!({ "deliver_subject": subject, "ack_policy": "none", "num_replicas": 1, "mem_storage": true });
             let create = json!({ "stream_name": stream, "config": config });
-            if self
+            let consumer = self
                 .request(&format!("$JS.API.CONSUMER.CREATE.{stream}"), create)
-                .await?["cluster"]["leader"]
-                == self.server
-            {
+                .await?;
+            if consumer["cluster"]["leader"] == self.server {
                 return Ok(subject);
             }
         }
@@ -154,7 +155,8 @@ impl Connection {
 
     async fn line(&mut self) -> Result<String> {
         let mut line = String::new();
-        if timeout(SILENCE, self.socket.read_line(&mut line)).await?? == 0 {
+        let length = timeout(SILENCE, self.socket.read_line(&mut line)).await??;
+        if length == 0 {
             Err("the server closed the connection".into())
         } else {
             Ok(line)
