@@ -4,8 +4,8 @@
 //! The first argument chooses the way: `sigterm`, `stopping` or `hook`.
 //!
 //! Run `cargo run --example daemon -- sigterm`, and end it with `kill` from another terminal.
-//! `tests/it/nodes/stop/graceful.rs` runs it as a node and stops it with `Shutdown::Graceful`, before the
-//! server has chosen how it ends.
+//! `tests/it/nodes/stop/graceful.rs` runs it as a node and stops it with `Shutdown::Graceful`,
+//! before the server has chosen how it ends.
 #![allow(clippy::print_stdout, reason = "a server prints to its terminal")]
 
 use std::fs::File;

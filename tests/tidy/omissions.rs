@@ -19,7 +19,9 @@ pub(crate) fn unexplained_ignores() -> Violations {
             continue;
         }
         for (number, attribute) in attributes(&file) {
-            if !attribute.starts_with("#[ignore") {
+            let is_conditional =
+                attribute.starts_with("#[cfg_attr(") && attribute.contains(" ignore");
+            if !attribute.starts_with("#[ignore") && !is_conditional {
                 continue;
             }
             if !attribute.starts_with("#[ignore = \"slow: ") {

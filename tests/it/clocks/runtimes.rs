@@ -90,7 +90,7 @@ async fn every_function_and_system_call() -> peer::Result {
 }
 
 #[peer_test(strict, timetrap = "3m")]
-#[ignore = "slow: it builds a Go program"]
+#[ignore = "slow: builds a Go program"]
 async fn go() -> peer::Result {
     let text = r#"package main
         import ("bufio"; "fmt"; "os"; "time")
@@ -118,7 +118,7 @@ for _ in sys.stdin:
 }
 
 #[peer_test(strict, timetrap = "3m")]
-#[ignore = "slow: it builds and runs a Java program"]
+#[ignore = "slow: builds and runs a Java program"]
 async fn java() -> peer::Result {
     let text = r#"class Subject {
         public static void main(String[] arguments) throws Exception {

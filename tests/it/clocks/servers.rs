@@ -156,7 +156,7 @@ async fn assert_mariadb_shows_its_clock(server: &Peer, port: u16) -> peer::Resul
 }
 
 #[peer_test(strict, timetrap = "3m")]
-#[ignore = "slow: it starts MariaDB"]
+#[ignore = "slow: starts MariaDB"]
 async fn mariadb_passes_a_strict_test_with_a_jump() -> peer::Result {
     let port = free_port()?;
     let data = priv_dir()?.join("data");

@@ -92,7 +92,7 @@ input()"#;
 }
 
 #[peer_test(strict, timetrap = "3m")]
-#[ignore = "slow: it builds a Go program"]
+#[ignore = "slow: builds a Go program"]
 async fn go() -> peer::Result {
     let text = r#"package main
         import ("bufio"; "context"; "fmt"; "os"; "time")
@@ -113,7 +113,7 @@ async fn go() -> peer::Result {
 }
 
 #[peer_test(strict, timetrap = "3m")]
-#[ignore = "slow: it builds and runs a Java program"]
+#[ignore = "slow: builds and runs a Java program"]
 async fn java() -> peer::Result {
     let text = r#"import java.util.concurrent.*;
     class Sleeper {

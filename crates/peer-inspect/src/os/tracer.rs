@@ -6,9 +6,9 @@
 //! keeper must not be the tracer, because it would mistake the stops of traced threads for exits of
 //! its children.
 //!
-//! A healthy program must behave the same with and without a tracer, which `tests/it/processes/tracing/`
-//! checks. Where the tracer cannot hide its effects, it detaches. It records each possible effect
-//! as a [`SideEffect`] for the report.
+//! A healthy program must behave the same with and without a tracer, which
+//! `tests/it/processes/tracing/` checks. Where the tracer cannot hide its effects, it detaches. It
+//! records each possible effect as a [`SideEffect`] for the report.
 //!
 //! # The states of a thread
 //! | state | meaning |

@@ -82,7 +82,7 @@ fn the_error_in_the_database_of_the_test_comes_before_others() {
 }
 
 #[peer_test(timetrap = "off")]
-#[ignore = "slow: it starts Chromium"]
+#[ignore = "slow: starts Chromium"]
 fn in_chromium_a_wrong_test_has_only_its_set_up_and_a_short_page() {
     needs_redis();
     installed("chromium", "chromium");
