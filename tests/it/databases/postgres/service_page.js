@@ -5,3 +5,5 @@ const service = () => ({
   warnings: texts("#lines .warning span:last-child"),
   rows: all("#files > table tr, #files > details").length,
 });
+
+Object.assign(globalThis, { service });
