@@ -4,9 +4,9 @@ use std::process::Command;
 
 use peer::prelude::*;
 use support::installed::installed;
+use support::warnings::assert_silent;
 use support::{DEADLINE, Folder, Ran, command, gone, run, under_libtest};
 
-use super::incident_table::assert_silent;
 use super::servers;
 
 /// Runs `program` in a temporary folder, which receives its core dump.

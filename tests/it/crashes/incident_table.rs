@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use peer::prelude::*;
 use support::dumps::text;
+use support::warnings::warnings;
 use support::{Ran, root, wording};
 
 const PAGE: &str = "docs/src/crashes.md";
@@ -83,22 +84,6 @@ pub(super) fn find_mistake(
     };
     (!is_right)
         .then(|| format!("expected {expected:?} with `{evidence}` ({mode:?}), but got:\n{text}"))
-}
-
-/// Asserts that a run has passed without a warning.
-#[track_caller]
-pub(super) fn assert_silent(ran: Ran) {
-    let text = ran.passed().text();
-    assert!(warnings(&text).is_empty(), "{text}");
-}
-
-fn warnings(output: &str) -> Vec<&str> {
-    output
-        .lines()
-        .filter_map(|line| line.split_once("[peer] "))
-        .map(|(_, note)| note)
-        .filter(|note| note.starts_with('`') || note.starts_with("warning"))
-        .collect()
 }
 
 fn has_warning(output: &str, kind: &str, evidence: &str) -> bool {

@@ -1,9 +1,8 @@
 //! A policy covers only the peers that its scope owns.
 
 use peer::prelude::*;
+use support::warnings::assert_silent;
 use support::{Harness, Ran, command, root, run, under_libtest};
-
-use super::incident_table::assert_silent;
 
 /// Runs the two subjects of a module at the same time, in strict mode. `way` is `crash` or `panic`.
 fn run_together(module: &str, way: &str) -> Ran {

@@ -2,9 +2,10 @@
 
 use peer::prelude::*;
 use support::outcomes::{ANY, lines_like};
+use support::warnings::assert_silent;
 use support::{Ran, run, test_name, under_libtest};
 
-use super::incident_table::{Mode, assert_silent};
+use super::incident_table::Mode;
 
 /// Runs two subjects in one process. Libtest runs them in the order of their names.
 fn run_both(first: &str, second: &str, mode: Mode) -> Ran {

@@ -4,9 +4,8 @@ use std::path::Path;
 
 use peer::prelude::*;
 use support::victims::sh;
+use support::warnings::assert_silent;
 use support::{DEADLINE, run, under_libtest};
-
-use super::incident_table::assert_silent;
 
 /// A server that answers SIGTERM by running `at_stop` in `directory`, and exits with its status.
 fn server(directory: &Path, at_stop: &str) -> StartOptions {

@@ -2,9 +2,8 @@
 
 use peer::prelude::*;
 use support::victims::sh;
+use support::warnings::assert_silent;
 use support::{run, under_libtest};
-
-use super::incident_table::assert_silent;
 
 #[peer_test]
 fn a_warning_fails_a_strict_test_and_says_how_to_allow_it() {

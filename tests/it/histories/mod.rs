@@ -6,6 +6,7 @@ mod final_phase;
 mod future_sizes;
 mod page;
 mod reports;
+mod requirements;
 mod saved;
 mod vacuous;
 mod verdicts;

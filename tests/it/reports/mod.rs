@@ -14,6 +14,7 @@ mod lanes;
 mod logged;
 mod memory;
 mod pages;
+mod plain_tests;
 mod rerun;
 mod secrets;
 mod tutorial;

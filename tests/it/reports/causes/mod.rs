@@ -1,10 +1,8 @@
-//! Crashes and panics that the test did not cause. They head the report of a test that fails, and
-//! fail a test that did not notice them.
+//! Crashes and panics that the test did not cause. They head the report of a test that fails.
 
 mod background_panics;
 mod failed_stops;
 mod requests;
-mod unnoticed;
 
 use serde_json::Value;
 use support::says;

@@ -23,7 +23,7 @@ fn an_unnoticed_crash_fails_a_test_that_passes() {
 
     // A policy makes the crash a warning, or silent.
     let ran = run(&mut under_libtest!("masked_and_reported")).passed();
-    let warning = "[peer] `reports::causes::unnoticed::masked_and_reported`: warning (crash): `";
+    let warning = "[peer] `crashes::unnoticed::masked_and_reported`: warning (crash): `";
     ran.says(&[warning, &crash]);
 
     let ran = run(&mut under_libtest!("with_the_option_peer_down")).passed();

@@ -6,9 +6,8 @@ use std::future::ready;
 use peer::history::{History, Lists, Step, Verdict};
 use peer::prelude::*;
 use peer_runtime::verdicts::pending_warning::WarningMessage;
+use support::warnings::assert_silent;
 use support::{run, under_libtest};
-
-use super::incident_table::assert_silent;
 
 #[peer_test]
 fn a_plain_test_requires_recovery() {

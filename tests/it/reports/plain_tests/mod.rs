@@ -47,7 +47,7 @@ enum Culprit {
 /// with the culprit. A report begins with that line if the culprit is a peer.
 #[track_caller]
 fn assert_reports<const N: usize>(ran: &Ran, folder: &Folder, culprit: Culprit) {
-    const LOCATION: &str = "panicked at tests/fixtures/under_libtest/crashes/plain_tests/server.rs";
+    const LOCATION: &str = "panicked at tests/fixtures/under_libtest/reports/plain_tests/server.rs";
 
     let text = ran.text();
     assert_eq!(text.matches("/index.html").count(), N, "{text}");

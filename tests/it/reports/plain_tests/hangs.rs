@@ -37,7 +37,7 @@ async fn start_waiting_test(folder: &Folder, variable: &str, value: &str) -> Wai
 
 /// Returns the source location at which the subject waits. Skips the test if no report can show it.
 fn wait_location() -> String {
-    const FILE: &str = "tests/fixtures/under_libtest/crashes/plain_tests/hangs.rs";
+    const FILE: &str = "tests/fixtures/under_libtest/reports/plain_tests/hangs.rs";
 
     if !peer_inspect::CAN_INSPECT {
         skip_unavailable("this build cannot read stacks");
