@@ -28,14 +28,19 @@ fn the_end_of_a_test_spares_a_bind_mount() -> peer::Result {
     installed("mount", "mount");
     let data = Folder::new();
     fs::write(data.path("thesis"), "")?;
+    // The mounts end with the origin. In a shared `TMPDIR`, the next test would remove the rest.
+    let tmp = Folder::new();
 
-    let ran = run(origin(&[], "mounts_data").env("DATA_OF_USER", data.path("")));
+    let ran = run(origin(&[], "mounts_data")
+        .env("DATA_OF_USER", data.path(""))
+        .env("TMPDIR", tmp.path("")));
     assert!(data.path("thesis").exists(), "{}", ran.text());
 
     let directories = printed_values(&ran, "directory");
     let [of_test, tmp_of_node, ..] = &directories[..] else {
         panic!("{}", ran.text());
     };
+    assert!(Path::new(tmp_of_node).starts_with(tmp.path("")));
     for directory in &directories {
         let left = fs::read_dir(directory)?.map(|entry| entry.unwrap().file_name());
         assert_eq!(left.collect::<Vec<_>>(), ["mounted"]);
@@ -43,7 +48,6 @@ fn the_end_of_a_test_spares_a_bind_mount() -> peer::Result {
     ran.says(&[&format!("`{of_test}/mounted` is a mount point")]);
 
     fs::remove_dir_all(of_test)?;
-    fs::remove_dir_all(Path::new(tmp_of_node).parent().unwrap())?;
     Ok(())
 }
 
