@@ -115,11 +115,12 @@ async fn a_daemon_without_an_environment_is_not_taken_for_a_foreign_server() -> 
 #[peer_test]
 async fn the_keeper_removes_only_the_temp_directory_of_its_killed_origin() -> peer::Result {
     // In a directory of its own, no other test removes what the origin has left.
-    let base = Folder::new();
+    let base = Folder::short_and_searchable();
     let ran = run(under_libtest!("kills_itself").env("TMPDIR", base.path("")));
     ended(printed_value(&ran, "keeper").parse()?).await;
 
     let of_scope = printed_value(&ran, "directory");
+    assert!(Path::new(&of_scope).starts_with(base.path("")));
     assert!(!Path::new(&of_scope).exists());
     let of_user = printed_value(&ran, "look-alike");
     assert!(Path::new(&of_user).join("thesis").exists());

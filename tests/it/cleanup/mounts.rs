@@ -29,7 +29,7 @@ fn the_end_of_a_test_spares_a_bind_mount() -> peer::Result {
     let data = Folder::new();
     fs::write(data.path("thesis"), "")?;
     // The mounts end with the origin. In a shared `TMPDIR`, the next test would remove the rest.
-    let tmp = Folder::new();
+    let tmp = Folder::short_and_searchable();
 
     let ran = run(origin(&[], "mounts_data")
         .env("DATA_OF_USER", data.path(""))

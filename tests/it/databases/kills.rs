@@ -158,7 +158,7 @@ async fn assert_kill_leaves_nothing(moment: Moment, victim: Victim) -> peer::Res
     needs_postgres();
     needs_redis();
     let mark = peer::random_name("storm");
-    let temporary = Folder::new();
+    let temporary = Folder::short_and_searchable();
     let caches = Folder::new();
     let mut runner = runner_for(moment, &caches.path(""))
         .env("MARK", &mark)

@@ -1,6 +1,8 @@
 //! Temporary folders and named pipes.
 
+use std::fs::Permissions;
 use std::io::ErrorKind;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -10,8 +12,21 @@ pub struct Folder(PathBuf);
 
 impl Folder {
     pub fn new() -> Self {
+        Self::new_in(&std::env::temp_dir())
+    }
+
+    /// A folder that `peer` accepts as the `TMPDIR` for `own_tmp` and for peers of other users.
+    ///
+    /// `peer` falls back to `/tmp` if the path is long, or if other users cannot pass through it.
+    pub fn short_and_searchable() -> Self {
+        let folder = Self::new_in(Path::new("/tmp"));
+        std::fs::set_permissions(&folder.0, Permissions::from_mode(0o711)).unwrap();
+        folder
+    }
+
+    fn new_in(parent: &Path) -> Self {
         loop {
-            let path = std::env::temp_dir().join(peer::random_name("peer-test"));
+            let path = parent.join(peer::random_name("peer-test"));
             match std::fs::create_dir(&path) {
                 Ok(()) => return Self(path),
                 // A killed process that had the same pid left this folder behind.
