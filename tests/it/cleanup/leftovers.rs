@@ -13,7 +13,7 @@ use support::programs::{output_of, strict_sh};
 use support::*;
 
 use super::{needs_extended_attributes, printed_value};
-use crate::programs::users::{as_in_docker, needs_root};
+use crate::programs::users::as_in_docker;
 
 /// Tells a subject how to end: `pass`, `fail` or `kill`.
 const END: &str = "LEFTOVERS_END";
@@ -68,7 +68,7 @@ async fn a_segment_ends_with_its_scope_while_the_keeper_goes_on() -> peer::Resul
 
 #[peer_test(timetrap = "5m")]
 async fn the_files_of_another_user_stay_only_after_a_failure() -> peer::Result {
-    needs_root();
+    needs::root("change the user");
     // `/dev/shm` is a file system of its own.
     for (end, tmp) in [
         ("pass", "/tmp"),

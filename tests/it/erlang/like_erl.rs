@@ -9,7 +9,7 @@ use peer::erlang::{self, Erlang, Node, Term};
 use peer::prelude::*;
 use support::installed::installed;
 use support::listening::listeners;
-use support::sshd::needs_root;
+use support::needs;
 use support::{DEADLINE, command, run};
 
 use super::rust_peers::peer_node;
@@ -221,7 +221,7 @@ async fn a_node_knows_itself_and_others() -> peer::Result {
 
 #[peer_test(weight = 2, leaks = "report")]
 async fn a_long_name_has_the_domain_of_the_machine() -> peer::Result {
-    needs_root("give a process its own host name");
+    needs::root("give a process its own host name");
     let origin = Origin::start().await?;
     let hosts = peer::priv_dir()?.join("hosts");
     fs::write(

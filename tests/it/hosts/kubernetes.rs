@@ -6,7 +6,7 @@ use std::process::Stdio;
 use peer::prelude::*;
 use support::hosts::HostSpec;
 use support::installed::{installed, installed_by};
-use support::sshd::needs_root;
+use support::needs;
 use support::{DEADLINE, Harness, Ran, command, root, run, says, variable};
 
 use super::failures::{assert_failure, assert_infrastructure_failure};
@@ -35,7 +35,7 @@ impl Cluster {
         installed("containerd", "containerd");
         installed("busybox", "busybox-static");
         installed("openssl", "openssl");
-        needs_root("start a kubelet");
+        needs::root("start a kubelet");
 
         let folder = priv_dir()?;
         ct_peer!({

@@ -8,7 +8,7 @@ use std::process::Command;
 use peer::prelude::*;
 use support::hosts::HostSpec;
 use support::installed::installed;
-use support::sshd::needs_root;
+use support::needs;
 use support::{Harness, command, run};
 
 use super::failures::assert_infrastructure_failure;
@@ -30,7 +30,7 @@ impl Slurm {
         let slurmctld = installed("slurmctld", "slurmctld");
         let slurmd = installed("slurmd", "slurmd");
         installed("srun", "slurm-client");
-        needs_root("start the daemons of Slurm");
+        needs::root("start the daemons of Slurm");
 
         let folder = peer::priv_dir()?;
         let munge_socket = start_munge(&munged, &folder).await?;

@@ -3,7 +3,7 @@
 
 use peer::prelude::*;
 use support::installed::{installed, skip_unavailable};
-use support::sshd::needs_root;
+use support::needs;
 use support::{Harness, command, run};
 
 use super::subjects::assert_passes;
@@ -11,7 +11,7 @@ use super::subjects::assert_passes;
 /// Runs a subject whose hosts are mount namespaces. Ignores the test where those are refused.
 #[track_caller]
 fn check_upload(subject: &str) {
-    needs_root("change mounts");
+    needs::root("change mounts");
     installed("mount", "mount");
     if run(command("unshare").args(["--mount", "true"])).code != Some(0) {
         skip_unavailable("mount namespaces are refused, as in a container without privileges");

@@ -7,18 +7,12 @@ use peer::Net;
 use peer::prelude::*;
 use support::installed::installed;
 use support::traffic::{ECHO_PORT, request_echo, round_trip, start_servers};
-use support::{DEADLINE, command, run, says, until};
-
-fn require_root() {
-    if !rustix::process::geteuid().is_root() {
-        skip("only root can imitate another machine");
-    }
-}
+use support::{DEADLINE, command, needs, run, says, until};
 
 /// Starts a node that has private mounts and no route out. It runs the script `setup` first, and
 /// then starts through the command `wrapper`.
 pub(super) async fn start_isolated_origin(setup: &str, wrapper: &str) -> peer::Result<Peer> {
-    require_root();
+    needs::root("imitate another machine");
     let unshare = installed("unshare", "util-linux");
     let script = format!("{setup}\nexec {wrapper} \"$0\" \"$@\"");
     let executable = std::env::current_exe()?;
@@ -30,7 +24,7 @@ pub(super) async fn start_isolated_origin(setup: &str, wrapper: &str) -> peer::R
 
 /// Changes an IPv4 setting in the namespace of a node.
 fn set_ipv4_setting(node: &Peer, name: &str, value: &str) {
-    require_root();
+    needs::root("imitate another machine");
     let pid = node.os_pid().unwrap().to_string();
     let run_inside = |script: String| {
         let mut nsenter = command(installed("nsenter", "util-linux"));
@@ -66,7 +60,7 @@ async fn start_nscd() -> peer::Result {
 
 #[peer_test]
 async fn names_resolve_beside_nscd() -> peer::Result {
-    require_root();
+    needs::root("imitate another machine");
     installed("nscd", "nscd");
     let setup =
         "mount -t tmpfs none /run; mount -t tmpfs none /var/cache; mkdir /run/nscd /var/cache/nscd";

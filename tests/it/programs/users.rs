@@ -16,12 +16,6 @@ use support::*;
 const DOCKER_CAPABILITIES: &str = "--bounding-set=-all,+chown,+dac_override,+fowner,+fsetid,+kill,\
                                    +setgid,+setuid,+setpcap,+sys_chroot";
 
-pub(crate) fn needs_root() {
-    if !geteuid().is_root() {
-        skip_unavailable("only root can change the user");
-    }
-}
-
 /// Returns a command that runs a test executable in strict mode. As root, it has the capabilities
 /// of a default Docker container.
 pub(crate) fn as_in_docker(tests: &Path) -> Command {
@@ -77,7 +71,7 @@ async fn what_cannot_work_is_refused_by_name() {
 
 #[peer_test]
 async fn a_peer_in_a_network_has_its_user() -> peer::Result {
-    needs_root();
+    needs::root("change the user");
     let net = match peer::Net::create().await {
         Err(error) if error.is_not_available() => skip_unavailable(error.to_string()),
         net => net?,
@@ -95,7 +89,7 @@ async fn a_peer_in_a_network_has_its_user() -> peer::Result {
 
 #[peer_test(timetrap = "10m")]
 fn the_capabilities_of_a_default_container_are_enough() -> peer::Result {
-    needs_root();
+    needs::root("change the user");
     let mut tests = as_in_docker(&std::env::current_exe()?);
     tests
         .arg(test_name(module_path!(), "as_root::"))

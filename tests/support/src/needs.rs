@@ -1,4 +1,4 @@
-//! Ignores a test where the kernel refuses what it needs.
+//! Ignores a test that needs root, or something that the kernel refuses.
 //!
 //! `#[peer_test(network)]` and similar arguments take effect before the body of a test. Such a test
 //! is in a group, whose `#[init_per_group]` calls one of these functions.
@@ -7,6 +7,13 @@ use peer::prelude::*;
 
 use crate::deadline::DEADLINE;
 use crate::installed::skip_unavailable;
+
+/// Ignores the test unless root runs it. `action` completes the sentence "only root may ..".
+pub fn root(action: &str) {
+    if !rustix::process::geteuid().is_root() {
+        skip_unavailable(format!("only root may {action}"));
+    }
+}
 
 /// Ignores the test or group if this machine has no test networks.
 pub async fn networks() {

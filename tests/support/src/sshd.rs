@@ -13,7 +13,8 @@ use peer::prelude::*;
 
 use crate::hosts::HostSpec;
 use crate::inherited::write_program;
-use crate::installed::{installed, skip_unavailable};
+use crate::installed::installed;
+use crate::needs;
 
 /// Runs the server in a mount namespace, where the users exist and `/run` is empty. The
 /// arguments are the server's folder (`$0`), its program (`$1`) and its network interface (`$2`).
@@ -114,7 +115,7 @@ impl Sshd {
 
     fn start_at(address: &str, cable: Option<String>) -> peer::Result<Self> {
         let program = installed("sshd", "openssh-server");
-        needs_root("start a server with users of its own");
+        needs::root("start a server with users of its own");
 
         let folder = std::env::temp_dir().join(peer::random_name("sshd"));
         fs::create_dir(&folder)?;
@@ -276,11 +277,4 @@ fn write_users(folder: &Path) -> std::io::Result<()> {
     fs::write(folder.join("passwd"), passwd)?;
     fs::write(folder.join("shadow"), shadow)?;
     fs::write(folder.join("group"), group)
-}
-
-/// Ignores the test unless root runs it. `action` completes the sentence "only root may ..".
-pub fn needs_root(action: &str) {
-    if !rustix::process::geteuid().is_root() {
-        skip_unavailable(format!("only root may {action}"));
-    }
 }

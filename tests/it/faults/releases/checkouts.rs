@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use peer::prelude::*;
-use support::installed::{installed, skip_unavailable};
+use support::installed::installed;
 use support::*;
 
 /// Makes the repository `toy`. Release 1 has no workspace, and release 2 has the package `e2e`. The
@@ -202,9 +202,7 @@ fn an_unreachable_submodule_that_the_build_does_not_need_is_left_out() {
 
 #[peer_test(timetrap = "3m")]
 fn a_safe_directory_of_another_user_is_built() -> peer::Result {
-    if !rustix::process::geteuid().is_root() {
-        skip_unavailable("only root can give a repository to another user");
-    }
+    needs::root("give a repository to another user");
     let project = Project::create(OUTSIDE_TARGET);
     project.run_script("", "chown -R 1:1 toy");
 

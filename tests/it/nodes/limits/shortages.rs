@@ -6,7 +6,6 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 
 use peer::prelude::*;
-use rustix::process::getuid;
 use support::nodes::processes_of_user;
 use support::*;
 
@@ -37,8 +36,11 @@ fn user_without_processes() -> u32 {
 
 #[peer_test]
 async fn too_few_processes_in_the_middle_of_a_start() -> peer::Result {
-    // The limit does not apply to root, so the subject may run as another user, from a public copy.
-    let other_user = getuid().is_root().then(user_without_processes);
+    // The limit counts the threads of other tests, too, so the subject needs a user of its own.
+    needs::root("change the user");
+    let user = user_without_processes();
+
+    // That user may have no access to the target directory.
     let folder = Folder::new();
     fs::set_permissions(folder.path(""), Permissions::from_mode(0o755))?;
     let executable = folder.path("limits");
@@ -48,17 +50,14 @@ async fn too_few_processes_in_the_middle_of_a_start() -> peer::Result {
     let mut subject = command(executable);
     subject
         .args(Harness::Libtest.arguments(&name))
-        .current_dir(folder.path(""));
-    if let Some(user) = other_user {
-        subject.uid(user).gid(user);
-    }
+        .current_dir(folder.path(""))
+        .uid(user)
+        .gid(user);
     print!("{}", run(&mut subject).passed().stdout);
 
-    if let Some(user) = other_user {
-        // The keeper ends a moment after its origin.
-        for pid in processes_of_user(user) {
-            ended(pid).await;
-        }
+    // The keeper ends a moment after its origin.
+    for pid in processes_of_user(user) {
+        ended(pid).await;
     }
     Ok(())
 }

@@ -15,7 +15,7 @@ use support::installed::{installed, skip_unavailable};
 use support::programs::{output_of, patient, strict_sh, succeeds};
 use support::*;
 
-use super::{needs_root, temp_dir};
+use super::temp_dir;
 
 /// Ids that have no entry in the user database.
 const USER: u32 = 4711;
@@ -23,7 +23,7 @@ const OTHER_USER: u32 = 4712;
 
 #[peer_test]
 async fn a_peer_has_the_ids_of_its_user_and_no_capabilities() -> peer::Result {
-    needs_root();
+    needs::root("change the user");
     // The last command counts the empty sets of capabilities.
     let script =
         "id; echo $HOME $USER > /dev/stderr; grep -c '^Cap[IPEA].*\t0*$' /proc/self/status";
@@ -49,7 +49,7 @@ fn own_directory() -> PathBuf {
 
 #[peer_test]
 async fn a_node_owns_its_directories() -> peer::Result {
-    needs_root();
+    needs::root("change the user");
     let long_name = peer::random_name(&*"long".repeat(20));
     let node = ct_peer!({ user: USER, own_tmp: true, name: long_name }).await?;
 
@@ -65,7 +65,7 @@ async fn a_node_owns_its_directories() -> peer::Result {
 
 #[peer_test]
 async fn a_later_peer_of_the_same_name_owns_the_files() -> peer::Result {
-    needs_root();
+    needs::root("change the user");
     let name = peer::random_name("db");
     let step = |script| strict_sh(script).name(&name).own_dir(true);
 
@@ -78,7 +78,7 @@ async fn a_later_peer_of_the_same_name_owns_the_files() -> peer::Result {
 
 #[peer_test]
 async fn the_directory_of_a_running_peer_does_not_move() -> peer::Result {
-    needs_root();
+    needs::root("change the user");
     let options = strict_sh("read line")
         .input(Input::Fed)
         .name(peer::random_name("db"))
@@ -100,7 +100,7 @@ async fn store_a_row(server: &Peer) -> peer::Result {
 
 #[peer_test(timetrap = "5m")]
 async fn a_user_reaches_each_crash_state_by_the_original_path() -> peer::Result {
-    needs_root();
+    needs::root("change the user");
     let name = peer::random_name("db");
     let step = |script| strict_sh(script).name(&name).own_dir(true).user(USER);
     let directory = output_of(step("pwd")).await?;
@@ -130,7 +130,7 @@ async fn a_user_reaches_each_crash_state_by_the_original_path() -> peer::Result 
 
 #[peer_test]
 async fn root_follows_no_link_of_the_user() -> peer::Result {
-    needs_root();
+    needs::root("change the user");
     let outside = priv_dir()?.join("outside");
     let outside_file = outside.join("file");
     fs::create_dir(&outside)?;
@@ -164,7 +164,7 @@ async fn root_follows_no_link_of_the_user() -> peer::Result {
 
 #[peer_test]
 async fn an_executable_runs_below_a_closed_directory_but_a_script_does_not() -> peer::Result {
-    needs_root();
+    needs::root("change the user");
     let id = priv_dir()?.join("id");
     fs::copy(installed("id", "coreutils"), &id)?;
     let ids = output_of(StartOptions::new().program(id).user(USER)).await?;
@@ -182,7 +182,7 @@ async fn an_executable_runs_below_a_closed_directory_but_a_script_does_not() -> 
 async fn a_clock_works_or_names_the_missing_capability() -> peer::Result {
     const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-    needs_root();
+    needs::root("change the user");
     if !cfg!(target_arch = "x86_64") {
         skip_unavailable("clocks need x86-64");
     }
@@ -215,7 +215,7 @@ fn as_postgres(program: &str) -> StartOptions {
 
 #[peer_test(strict, timetrap = "5m")]
 async fn postgres_survives_its_faults() -> peer::Result {
-    needs_root();
+    needs::root("change the user");
     let initdb = as_postgres("initdb").name(peer::random_name("data")).args([
         "-N",
         "-A",
