@@ -83,6 +83,7 @@ async fn the_files_of_another_user_stay_only_after_a_failure() -> peer::Result {
             .env("PEER_DUMP_DIR", bundles.path("")));
 
         let in_tmp = PathBuf::from(printed_value(&ran, "directory in tmp"));
+        assert!(in_tmp.starts_with(tmp), "{in_tmp:?}");
         eventually(PATIENCE, async || !in_tmp.exists()).await?;
 
         let usual = PathBuf::from(printed_value(&ran, "usual directory"));
@@ -104,7 +105,7 @@ async fn the_files_of_another_user_stay_only_after_a_failure() -> peer::Result {
 
 #[peer_test(timetrap = "5m")]
 async fn the_directories_of_old_runs_are_pruned() -> peer::Result {
-    let place = Folder::new();
+    let place = Folder::short_and_searchable();
     needs_extended_attributes(&place);
     // Outside cargo's target directory, an executable has its directories in `TMPDIR`.
     copy_program(&Harness::Main.executable(), &place.path("subject"));

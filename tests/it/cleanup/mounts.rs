@@ -28,7 +28,8 @@ fn the_end_of_a_test_spares_a_bind_mount() -> peer::Result {
     installed("mount", "mount");
     let data = Folder::new();
     fs::write(data.path("thesis"), "")?;
-    // The mounts end with the origin. In a shared `TMPDIR`, the next test would remove the rest.
+    // The mounts end with the origin. In a shared `TMPDIR`, another test could then remove the
+    // origin's temp directory as abandoned.
     let tmp = Folder::short_and_searchable();
 
     let ran = run(origin(&[], "mounts_data")

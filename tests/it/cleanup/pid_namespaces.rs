@@ -56,7 +56,7 @@ fn runs_with_equal_pids_share_only_the_names_that_the_user_gave() -> peer::Resul
 
 #[peer_test(timetrap = "5m")]
 fn a_run_that_cannot_be_seen_keeps_its_directory() -> peer::Result {
-    let folder = Folder::new();
+    let folder = Folder::short_and_searchable();
     needs_extended_attributes(&folder);
     // Outside cargo's target directory, an executable has its directories in `TMPDIR`.
     let tests = folder.path("tests");

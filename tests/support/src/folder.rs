@@ -15,9 +15,10 @@ impl Folder {
         Self::new_in(&std::env::temp_dir())
     }
 
-    /// A folder that `peer` accepts as the `TMPDIR` for `own_tmp` and for peers of other users.
+    /// A folder that `peer` accepts as `TMPDIR`.
     ///
-    /// `peer` falls back to `/tmp` if the path is long, or if other users cannot pass through it.
+    /// `peer` falls back to `/tmp` if the path is long, and as root also if other users cannot pass
+    /// through it.
     pub fn short_and_searchable() -> Self {
         let folder = Self::new_in(Path::new("/tmp"));
         std::fs::set_permissions(&folder.0, Permissions::from_mode(0o711)).unwrap();
