@@ -255,7 +255,7 @@ fn versions_fields(
 }
 
 /// The variants of `peer::Warning`.
-const WARNINGS: [&str; 17] = [
+const WARNINGS: [&str; 19] = [
     "Exit",
     "Stop",
     "Crash",
@@ -273,6 +273,8 @@ const WARNINGS: [&str; 17] = [
     "Clock",
     "Lost",
     "Setup",
+    "Call",
+    "Object",
 ];
 
 /// Generates the value for `allow = ["panic", "exit"]` or `allow = "panic"`.

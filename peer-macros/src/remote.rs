@@ -237,7 +237,11 @@ fn assertions(function: &AnnotatedFunction) -> TokenStream {
         let private = path::private_alias_at(ty.span());
         quote_spanned!(ty.span()=> #private::assert_sendable::<#ty>();)
     });
-    let result = function.return_type().map(|ty| {
+    // Stable Rust does not accept `!` as a type argument.
+    let return_type = function
+        .return_type()
+        .filter(|ty| !matches!(ty, syn::Type::Never(_)));
+    let result = return_type.map(|ty| {
         let private = path::private_alias_at(ty.span());
         quote_spanned!(ty.span()=> #private::assert_returnable::<#ty, _>();)
     });

@@ -22,6 +22,7 @@ mod async_call;
 mod async_runtime;
 pub mod await_location;
 mod barrier;
+mod begin_notice;
 mod boot;
 mod call;
 mod closure;

@@ -5,14 +5,19 @@
 //! It neither starts nor stops a peer.
 
 mod barrier;
+pub(crate) mod begin;
 pub(crate) mod call;
 pub(crate) mod call_all;
 pub(crate) mod callee;
 pub(crate) mod connection;
+mod destructor;
+mod discard;
+pub(crate) mod drop_queue;
 mod first_failure;
 pub(crate) mod heartbeat;
 pub(crate) mod lost_errors;
 pub mod node_queries;
+mod not_run;
 pub(crate) mod object;
 pub(crate) mod send;
 pub mod spawned_tasks;

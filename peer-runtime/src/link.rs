@@ -5,6 +5,7 @@
 
 pub mod call_name;
 pub(crate) mod handshake;
+pub(crate) mod late_results;
 pub(crate) mod legacy_protocol;
 pub(crate) mod outbox;
 pub mod pending_calls;

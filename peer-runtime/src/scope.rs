@@ -4,6 +4,7 @@
 //! It may use every other subject.
 
 mod agree;
+mod answer_log;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod barriers;
 mod cargo_bin;
@@ -30,6 +31,7 @@ pub(crate) mod public;
 mod remote_slice;
 mod route;
 mod run_tool;
+mod selection;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(crate) mod test_activity;
 mod test_output;

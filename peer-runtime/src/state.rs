@@ -10,6 +10,8 @@ pub(crate) mod boot_failure;
 pub mod catch_up;
 pub(crate) mod console;
 mod crash_site;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+pub(crate) mod dropped_object;
 #[cfg_attr(not(feature = "erlang"), path = "state/erlang_peer/none.rs")]
 pub(crate) mod erlang_peer;
 pub mod exit_detection;
@@ -22,6 +24,7 @@ pub mod incarnation;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(crate) mod lifecycle_state;
 pub(crate) mod machine;
+pub(crate) mod moment;
 pub(crate) mod nickname;
 pub(crate) mod own_files;
 mod pause;

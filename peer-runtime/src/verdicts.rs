@@ -4,6 +4,8 @@
 //! It may use `options` and `output`. It touches no process.
 
 pub(crate) mod announcements;
+#[allow(missing_docs, reason = "not public API")]
+pub mod call_warning;
 pub(crate) mod ending;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod fault_allowances;

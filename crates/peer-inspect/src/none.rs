@@ -61,6 +61,11 @@ impl Stacks {
         &[]
     }
 
+    /// Returns no running destructors.
+    pub fn destructors(&self) -> Vec<UserTrace> {
+        Vec::new()
+    }
+
     /// Returns no running remote functions.
     pub fn running(&self, _: &RemoteFunctionPaths) -> Vec<(String, String, UserTrace)> {
         Vec::new()

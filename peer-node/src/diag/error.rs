@@ -62,6 +62,8 @@ struct ErrorDetails {
     output: Option<String>,
     /// What the failed operation was a part of. It precedes the operation on the first line.
     context: Option<String>,
+    /// Whether this is the error of a call that has not left the origin.
+    is_unsent: bool,
     watchers: Vec<Arc<dyn ErrorWatcher>>,
 }
 
@@ -72,6 +74,9 @@ pub trait ErrorWatcher: Send + Sync + RefUnwindSafe {
 
     /// The error was asked whether it is a panic.
     fn on_panic_read(&self) {}
+
+    /// The error was asked for its kind, or whether it is a refusal of a certain kind.
+    fn on_refusal_read(&self) {}
 }
 
 /// The operation that failed.
@@ -156,6 +161,7 @@ impl Error {
             hint: None,
             output: None,
             context: None,
+            is_unsent: false,
             watchers: Vec::new(),
         }))
     }
@@ -250,6 +256,25 @@ impl Error {
         self.0.watchers.push(watcher);
     }
 
+    /// Lets the watchers of `other` also watch this error, which stands for both.
+    #[doc(hidden)]
+    pub fn merge(&mut self, other: &Self) {
+        self.0.watchers.extend(other.0.watchers.iter().cloned());
+        self.0.is_unsent &= other.0.is_unsent;
+    }
+
+    /// Sets the answer of [`is_unsent`](Self::is_unsent).
+    #[doc(hidden)]
+    pub fn set_unsent(&mut self, is_unsent: bool) {
+        self.0.is_unsent = is_unsent;
+    }
+
+    /// Returns the hint, without telling the watchers.
+    #[doc(hidden)]
+    pub fn unwatched_hint(&self) -> Option<&str> {
+        self.0.hint.as_deref()
+    }
+
     /// Returns the kind, without telling the watchers.
     #[doc(hidden)]
     pub fn unwatched_kind(&self) -> &DetailedKind {
@@ -284,6 +309,14 @@ impl Error {
         &self.0
     }
 
+    /// Returns the kind, and tells the watchers that the caller can now recognize a refusal.
+    fn watched_refusal(&self) -> &DetailedKind {
+        for watcher in &self.0.watchers {
+            watcher.on_refusal_read();
+        }
+        &self.watched_details().kind
+    }
+
     /// Adds a line below the description of the error.
     #[doc(hidden)]
     pub fn note(mut self, note: &str) -> Self {
@@ -310,7 +343,7 @@ impl Error {
             watcher.on_panic_read();
         }
 
-        match self.watched_details().kind {
+        match self.watched_refusal() {
             DetailedKind::Timeout => ErrorKind::Timeout,
             DetailedKind::Panic(_) => ErrorKind::Panic,
             DetailedKind::Returned => ErrorKind::Returned,
@@ -436,13 +469,13 @@ impl Error {
     /// Whether the node does not have the function. OTP's `undef`.
     #[doc(alias = "undef")]
     pub fn is_undef(&self) -> bool {
-        self.watched_details().kind == DetailedKind::Undef || self.is_erlang_error("undef")
+        *self.watched_refusal() == DetailedKind::Undef || self.is_erlang_error("undef")
     }
 
     /// Whether the arguments did not match the function's parameters. OTP's `badarg`.
     #[doc(alias = "badarg")]
     pub fn is_badarg(&self) -> bool {
-        self.watched_details().kind == DetailedKind::BadArg || self.is_erlang_error("badarg")
+        *self.watched_refusal() == DetailedKind::BadArg || self.is_erlang_error("badarg")
     }
 
     /// Whether a start option was invalid; the text names the option and the value. Also true if an
@@ -483,6 +516,23 @@ impl Error {
         matches!(self.watched_details().kind, DetailedKind::NoProcess(_))
     }
 
+    /// Whether this is the error of a call that was never sent, so that its function has certainly
+    /// not run. If a node goes down after a call was sent, the function may or may not have begun.
+    ///
+    /// For the error of several calls, as in `call_all`, it is true only if none of them was sent.
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let node = peer::ct_peer!().await?;
+    /// node.kill().await?;
+    /// let error = node.call(|| 1, ()).await.unwrap_err();
+    /// assert!(error.is_noconnection() && error.is_unsent());
+    /// # Ok(()) }
+    /// ```
+    pub fn is_unsent(&self) -> bool {
+        self.watched_details().is_unsent
+    }
+
     /// Whether the peer could not boot. OTP's `boot_failed`. If the peer's process was spawned,
     /// [`down_reason`](Self::down_reason) returns the reason.
     ///
@@ -503,12 +553,12 @@ impl Error {
 
     /// Whether a message exceeded the limit of the connection, `StartOptions::frame_limit`.
     pub fn is_too_large(&self) -> bool {
-        self.watched_details().kind == DetailedKind::TooLarge
+        *self.watched_refusal() == DetailedKind::TooLarge
     }
 
     /// Whether a value could not be encoded or decoded: an argument, a result or a message.
     pub fn is_codec(&self) -> bool {
-        self.watched_details().kind == DetailedKind::Codec
+        *self.watched_refusal() == DetailedKind::Codec
     }
 
     /// Whether the thread had no scope, or its scope had ended.

@@ -13,6 +13,7 @@ use peer_base::util::threads;
 use peer_base::util::timeouts::{Deadline, THREAD_STOP_TIMEOUT};
 
 use super::async_call::{self, AsyncCall};
+use super::begin_notice::BeginNotice;
 use super::reply::{self, CallOutcome};
 use super::runtime::NodeRuntime;
 use super::{async_runtime, closure};
@@ -47,6 +48,7 @@ fn invoke(
     encoding: Encoding,
     arguments: &[u8],
 ) -> Result<CallOutcome, RefusedCall> {
+    let notice = BeginNotice::take(node, seq);
     check_same_build(node, function)?;
     let definition = registry::find(function)?;
 
@@ -58,13 +60,21 @@ fn invoke(
 
     // The handler of an async function only decodes the arguments, but that can panic, too.
     match &definition.handler {
-        Handler::Sync(handler) => match catch_unwind(AssertUnwindSafe(|| handler(request))) {
-            Ok(Ok(reply)) => Ok(CallOutcome::Reply(reply)),
-            Ok(Err(refused)) => Err(explain_refusal(refused, function, definition.signature)),
-            Err(payload) => Ok(CallOutcome::Panic(panic::from_payload(payload))),
-        },
+        Handler::Sync(handler) => {
+            let _first_step = notice.map(BeginNotice::enter);
+            match catch_unwind(AssertUnwindSafe(|| handler(request))) {
+                Ok(Ok(reply)) => Ok(CallOutcome::Reply(reply)),
+                Ok(Err(refused)) => Err(explain_refusal(refused, function, definition.signature)),
+                Err(payload) => Ok(CallOutcome::Panic(panic::from_payload(payload))),
+            }
+        }
         Handler::Async(handler) => match catch_unwind(AssertUnwindSafe(|| handler(request))) {
-            Ok(Ok(future)) => start(node, seq, function.to_string(), future),
+            Ok(Ok(mut future)) => {
+                if let Some(notice) = notice {
+                    future = Box::pin(notice.run(future));
+                }
+                start(node, seq, function.to_string(), future)
+            }
             Ok(Err(refused)) => Err(explain_refusal(refused, function, definition.signature)),
             Err(payload) => Ok(CallOutcome::Panic(panic::from_payload(payload))),
         },

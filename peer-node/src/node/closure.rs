@@ -1,4 +1,4 @@
-//! Runs the closures and generic functions that the origin names by the position of their code.
+//! Runs the closures and plain functions that the origin names by the position of their code.
 //!
 //! A synchronous one runs like a `#[remote]` function. An async one runs on a local thread, because
 //! its future need not be `Send`.
@@ -16,6 +16,7 @@ use peer_base::util::buffers;
 use peer_base::util::timeouts::Deadline;
 
 use super::async_call::{AsyncCall, CallProbe, ClosureFuture, ResultOrPanic, RunningCalls};
+use super::begin_notice::{self, BeginNotice};
 use super::local_threads::{self, ThreadLease};
 use super::reply::{self, CallOutcome};
 use super::runtime::NodeRuntime;
@@ -76,10 +77,12 @@ impl ClosureCall<'_> {
             arguments: buffers::copy(self.arguments),
             out: reply::begin(self.reply_to.call_seq()),
         };
+        let notice = BeginNotice::take(self.reply_to.node, self.reply_to.call_seq());
 
         match code {
             ClosureCode::Sync(code) => {
                 let function = self.resolve(code)?;
+                let _first_step = notice.map(BeginNotice::enter);
                 match catch_unwind(AssertUnwindSafe(|| function(request))) {
                     Ok(result) => result.map(CallOutcome::Reply),
                     Err(payload) => Ok(CallOutcome::Panic(panic::from_payload(payload))),
@@ -88,7 +91,9 @@ impl ClosureCall<'_> {
             ClosureCode::Async(code) => {
                 let function = self.resolve(code)?;
                 let thread = local_threads::lease().map_err(not_run)?;
-                self.start(&thread, move || function(request));
+                self.start(&thread, move || {
+                    begin_notice::attach(notice, function(request))
+                });
                 Ok(CallOutcome::Spawned)
             }
             ClosureCode::Object(id, code) => {
@@ -96,7 +101,10 @@ impl ClosureCall<'_> {
                 let thread = objects::thread_of(id).map_err(not_run)?;
                 self.start(&thread, move || {
                     let slot = objects::slot_of(id);
-                    Box::pin(async move { function((request, slot.lock_owned().await)).await })
+                    Box::pin(async move {
+                        let future = function((request, slot.lock_owned().await));
+                        begin_notice::attach(notice, future).await
+                    })
                 });
                 Ok(CallOutcome::Spawned)
             }

@@ -1,9 +1,10 @@
 //! The threads for async closures and objects, which need not be `Send`.
 //!
-//! Each thread runs a `LocalSet` inside the node's runtime. An object or a call *leases* a thread
-//! for as long as it lasts. It gets a thread of its own if possible, so that even code that blocks
-//! holds up nothing else. For that reason, a thread also stays in use while tasks that were started
-//! with `spawn_local` remain on it. An unused thread waits for the next lease, and never ends.
+//! Each thread runs a `LocalSet`, with the timers and the sockets of the node's runtime. An object
+//! or a call *leases* a thread for as long as it lasts. It gets a thread of its own if possible, so
+//! that even code that blocks holds up nothing else. For that reason, a thread also stays in use
+//! while tasks that were started with `spawn_local` remain on it. An unused thread waits for the
+//! next lease, and never ends.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -30,7 +31,7 @@ struct Job {
 
 pub(super) struct LocalThread {
     jobs: mpsc::UnboundedSender<Job>,
-    /// Whether the thread is in a closure's code, and so may not take a job for a long time.
+    /// Whether the thread is in a closure or a destructor, and so may not take a job for a long time.
     is_busy: AtomicBool,
 }
 
@@ -78,7 +79,10 @@ impl LocalThread {
 
         let run_jobs = move || {
             os::install_signal_stack();
-            runtime.block_on(serve(queue));
+            // Inside the runtime's own `block_on`, tokio would forbid the user's code to block, and
+            // to run or drop another runtime, as synchronous clients do.
+            let _entered = runtime.enter();
+            threads::block_on(serve(queue));
         };
         threads::spawn_for_calls("peer-closure", run_jobs).map_err(|error| {
             format!("the node cannot start a thread for the call: {error}; see `ulimit -u`")

@@ -3,6 +3,8 @@
 //! An object stays on one thread. Each of its calls is a task there, which first locks the object.
 //! The lock is fair, and tasks start in order, so calls get the object in the order of their
 //! arrival.
+//!
+//! `peer-inspect` recognises a running destructor by the name of [`run_destructor`].
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -48,13 +50,19 @@ pub(super) fn drop_after_calls(id: ObjectId, on_dropped: impl FnOnce() + Send + 
         return;
     };
 
+    let lease = Arc::clone(&thread);
     thread.run(move || {
         let slot = SLOTS.with_borrow_mut(|slots| slots.remove(&id));
         tokio::task::spawn_local(async move {
             let object = slot.unwrap_or_default().lock().await.take();
-            // The panic of a destructor is printed, and the origin reads it on the console.
-            panic::ignore_panic(|| drop(object));
+            lease.while_busy(|| run_destructor(object));
             on_dropped();
         });
     });
+}
+
+#[inline(never)]
+fn run_destructor(object: ObjectSlot) {
+    // The panic of a destructor is printed, and the origin reads it on the console.
+    panic::ignore_panic(|| drop(object));
 }

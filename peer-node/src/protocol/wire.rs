@@ -10,13 +10,13 @@
 //!
 //! Origin to peer: `Boot` (always the first frame, on standard input), `Call`, `Cast`, `Message`,
 //! `Halt`, `Shutdown`, `Input`, `EndOfInput`, `Ping`, `Barrier`, `Backtrace`, `AwaitLocations`,
-//! `IsCaught`, `Stacks`, `CrashSeen`, `Apply`, `Closure`, `DropObject`.
+//! `IsCaught`, `Stacks`, `CrashSeen`, `Apply`, `Closure`, `DropObject`, `NotifyBegin`.
 //!
 //! Peer to origin: `Hello` (always the first frame), `Started`, `Reply`, `Panic`, `Refused`,
-//! `Message`, `Note`, `Pong`, `Bye`, `Arrive`, `Withdraw`, `Lost`.
+//! `Message`, `Note`, `Pong`, `Bye`, `Arrive`, `Withdraw`, `Lost`, `Begun`.
 //!
 //! `Apply` and `Lost` go only to a build that [knows them](peer_base::os::knows_value_encoding).
-//! `Closure` and `DropObject` go only to the origin's own build.
+//! `Closure`, `DropObject`, `NotifyBegin` and `Begun` pass only between processes of one build.
 
 pub mod closure;
 pub mod dialect;

@@ -1,7 +1,8 @@
 //! The future that represents a remote call on the caller's side.
 //!
 //! The arguments are encoded when the call is created. The thread that first polls the call also
-//! writes it to the connection, unless another frame is queued.
+//! writes it to the connection, unless another frame is queued or the test has just dropped an
+//! object.
 //!
 //! The reply passes through the I/O thread, which costs each call a third context switch. But a
 //! caller that read the connection itself would block its runtime, and its call could return before
@@ -11,7 +12,7 @@ use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
@@ -20,19 +21,21 @@ use peer_base::util::timeouts::{CALL_TIMEOUT, Deadline};
 use peer_node::api::{codec, value};
 use peer_node::diag::error::{DetailedKind, Error};
 use peer_node::diag::panic::runtime_hint;
-use peer_node::protocol::wire::message::CallRefusal;
+use peer_node::protocol::wire::message::{self, CallRefusal, ToPeer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
+use super::not_run::{self, GivenUp};
 use super::object::{HeldObject, ObjectClosure, ObjectRole};
 use super::send::{self, EncodedCall};
 use super::spawned_tasks::{self, TokioTaskId};
-use super::{callee, lost_errors, node_queries};
+use super::{callee, discard, lost_errors, node_queries};
 use crate::link::pending_calls::{CallAnswer, CallName, CallerKind, ReceivedAnswer};
 use crate::options::poll_result;
 use crate::state::address;
 use crate::state::incarnation::Incarnation;
+use crate::state::moment::Moment;
 use crate::util::cargo;
 use crate::verdicts::lost_error::{LostError, LostErrorKind};
 use crate::verdicts::observation::Observation;
@@ -44,6 +47,8 @@ const UNDEF_HINT: &str = "check the names of the module and the function; the fu
                      `use mydb as _;`";
 const OBJECT_IN_USE_HINT: &str = "the calls of an object take turns; wait for a condition with \
                                   `agree`, and not inside `with`";
+const NOT_SENT_NOTE: &str = "the call was not sent";
+const SENT_NOTE: &str = "the call had been sent, so its function may have begun";
 const PAUSED_HINT: &str = "the node is paused; call `resume()`";
 const STALLED_SYNC_HINT: &str =
     "a fault of the node's disk is holding or delaying a sync; `disk().heal()` completes it";
@@ -55,6 +60,10 @@ const STALLED_SYNC_HINT: &str =
 /// waits 5 s for the result, unless [`timeout`](Self::timeout) sets another limit. After a timeout
 /// or a drop of the future, the function keeps running in the node, and reports show the call until
 /// the function finishes. If it then fails, the test gets a [warning](crate::Warning::Lost).
+///
+/// To interrupt a function, [`begin`](Self::begin) its call first. A call that does not run because
+/// of how the test is written is a [warning](crate::Warning::Call), even if the test receives its
+/// error.
 ///
 /// A call does not time out if its node has exited before the limit. It fails with the reason of
 /// that exit. After a crash, this can take up to 40 s longer than the limit, because the origin
@@ -78,7 +87,7 @@ const STALLED_SYNC_HINT: &str =
 /// assert_eq!(peer.call(double, (4,)).timeout(peer::UNLIMITED).await?, 8);
 /// # peer.stop().await?; Ok(()) }
 /// ```
-#[must_use = "a call is not sent until it is awaited; to send without waiting, use `cast`"]
+#[must_use = "a call is not sent until it is awaited; to go on while its function runs, await `begin()`"]
 pub struct Call<R> {
     call: UntypedCall,
     output: CallOutput<R>,
@@ -110,6 +119,10 @@ struct UntypedCall {
     state: CallState,
     /// The spawned task that has created the call, if any.
     created_in: Option<TokioTaskId>,
+    /// When the test has created the call.
+    made: Moment,
+    /// The method with which the test has ended the node between that and the first poll.
+    overtaken_by: Option<&'static str>,
     /// Who receives the result. The first poll sets this field.
     caller: CallerKind,
     /// The call's object, which lives at least as long as the call.
@@ -129,7 +142,7 @@ pub(super) struct CallCompletion<R> {
 }
 
 enum CallState {
-    /// The call was refused before it could be sent. The first poll takes the error.
+    /// The call could not be sent. The next poll takes the error.
     Failed(Option<Error>),
     Unsent {
         seq: u64,
@@ -138,6 +151,8 @@ enum CallState {
     Sent {
         seq: u64,
         answer: oneshot::Receiver<ReceivedAnswer>,
+        /// For a call that has had to wait for destructors: whether it still does.
+        is_queued: Option<Arc<AtomicBool>>,
     },
     Done,
 }
@@ -175,7 +190,8 @@ impl<R> Call<R> {
     }
 
     /// Sets the time limit, measured from the first poll. The limit can be
-    /// [`UNLIMITED`](crate::UNLIMITED).
+    /// [`UNLIMITED`](crate::UNLIMITED). It does not count the wait for the destructors of
+    /// [objects](crate::Remote) that the test has dropped before.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.call.timeout = timeout;
         self
@@ -183,6 +199,41 @@ impl<R> Call<R> {
 
     pub(super) fn peer(&self) -> &Incarnation {
         &self.call.peer
+    }
+
+    /// Dates the call back to the creation of the future that has now created it.
+    pub(super) fn made_at(mut self, made: Moment) -> Self {
+        self.call.made = made;
+        self
+    }
+
+    /// Returns the object that this call makes, if any.
+    pub(super) fn made_object(&self) -> Option<&HeldObject> {
+        match &self.output {
+            CallOutput::Handle(object, _) => Some(object),
+            CallOutput::Reply(_) => None,
+        }
+    }
+
+    /// Sends the call. The receiver learns when the function has begun, and is closed if the call
+    /// fails before.
+    pub(super) fn send_and_watch(&mut self) -> Result<oneshot::Receiver<()>, Error> {
+        if matches!(self.call.state, CallState::Sent { .. } | CallState::Done) {
+            let problem = "`begin` needs a call that has not been polled";
+            return Err(self.call.error(DetailedKind::BadArg, problem));
+        }
+
+        let (begun_tx, begun_rx) = oneshot::channel();
+        self.call.send_if_unsent(Some(begun_tx));
+        Ok(begun_rx)
+    }
+
+    /// Measures the time limit of a sent call from now.
+    pub(super) fn restart_time_limit(&self) {
+        if let CallState::Sent { seq, .. } = self.call.state {
+            let deadline = Deadline::after_unless_debugging(self.call.timeout);
+            self.call.peer.link.calls.set_deadline(seq, deadline);
+        }
     }
 
     /// Polls the call, and decodes its reply. The caller must pass the completion to
@@ -277,6 +328,8 @@ impl UntypedCall {
             timeout: CALL_TIMEOUT,
             state,
             created_in: TokioTaskId::current(),
+            made: Moment::now(),
+            overtaken_by: None,
             caller: CallerKind::Test,
             object: None,
         }
@@ -309,48 +362,108 @@ impl UntypedCall {
             .record_returned_err(self.name.display_name());
     }
 
-    fn send_if_unsent(&mut self) -> Result<(), Error> {
-        let CallState::Unsent { seq, frame } = &mut self.state else {
-            return Ok(());
+    /// Sends the call, or records why that has failed. `begun_tx` learns when the function begins.
+    fn send_if_unsent(&mut self, begun_tx: Option<oneshot::Sender<()>>) {
+        let (seq, frame) = match &mut self.state {
+            CallState::Unsent { seq, frame } => (*seq, std::mem::take(frame)),
+            CallState::Failed(_) => {
+                self.caller = self.find_caller();
+                return;
+            }
+            CallState::Sent { .. } | CallState::Done => return,
         };
-        let seq = *seq;
-        let frame = std::mem::take(frame);
-        // The frame is used up, so the call must not stay `Unsent` if the check below fails.
-        self.state = CallState::Done;
 
+        self.caller = self.find_caller();
+        self.overtaken_by = self.peer.lifecycle.end_attempt_since(self.made);
+        self.state = match self.send(seq, frame, begun_tx) {
+            Ok(sent) => sent,
+            Err(error) => CallState::Failed(Some(error)),
+        };
+    }
+
+    /// Finds out who receives the result: this library, as for a history or a cleanup; the
+    /// condition of `eventually`; or else the test itself.
+    fn find_caller(&self) -> CallerKind {
+        if !self.peer.owner.errors_reach_test() {
+            CallerKind::Library
+        } else if poll_result::is_in_attempt() {
+            CallerKind::PolledCondition
+        } else {
+            CallerKind::Test
+        }
+    }
+
+    fn send(
+        &self,
+        seq: u64,
+        frame: Vec<u8>,
+        begun_tx: Option<oneshot::Sender<()>>,
+    ) -> Result<CallState, Error> {
         if let Err(error) = self.peer.check_running(|| self.operation()) {
             return Err(self.not_running_error(error));
         }
         callee::check_has_code(&self.peer, &self.name, || self.operation())?;
-        self.peer.owner.send_object_drops();
-
-        // Find out who receives the result: this library, as for a history or a cleanup; the
-        // condition of `eventually`; or else the test itself.
-        if !self.peer.owner.errors_reach_test() {
-            self.caller = CallerKind::Library;
-        } else if poll_result::is_in_attempt() {
-            self.caller = CallerKind::PolledCondition;
+        if begun_tx.is_some() {
+            callee::check_can_notify(&self.peer, || self.operation())?;
         }
 
-        let link = &self.peer.link;
-        let deadline = Deadline::after_unless_debugging(self.timeout);
-        let send = || {
+        discard::count_call();
+        let waits_for_drops = self.peer.owner.send_object_drops();
+        let register_and_write = || {
+            let link = &self.peer.link;
+            let deadline = if waits_for_drops {
+                Deadline::at(None)
+            } else {
+                Deadline::after_unless_debugging(self.timeout)
+            };
             let answer = link
                 .calls
                 .add(seq, self.name.clone(), self.caller, deadline);
-            // If the connection is closed, the send fails, and the call is answered with the reason
-            // why the peer went down.
-            link.outbox.send(&frame);
-            answer
-        };
-        let answer = match &self.object {
-            Some((object, role)) => object.send_call(*role, || self.operation(), send)?,
-            None => send(),
-        };
-        buffers::recycle(frame);
+            if let Some(begun_tx) = begun_tx {
+                link.calls.watch_beginning(seq, begun_tx);
+                link.outbox
+                    .send(&message::to_frame(&ToPeer::NotifyBegin { seq }));
+            }
 
-        self.state = CallState::Sent { seq, answer };
-        Ok(())
+            let is_queued = if waits_for_drops {
+                Some(self.write_after_drops(seq, frame))
+            } else {
+                // If the connection is closed, the send fails, and the call is answered with the
+                // reason why the peer went down.
+                link.outbox.send(&frame);
+                buffers::recycle(frame);
+                None
+            };
+            CallState::Sent {
+                seq,
+                answer,
+                is_queued,
+            }
+        };
+
+        match &self.object {
+            Some((object, role)) => {
+                object.send_call(*role, || self.operation(), register_and_write)
+            }
+            None => Ok(register_and_write()),
+        }
+    }
+
+    /// Writes the frame and starts the time limit once the test's dropped objects have ended. The
+    /// returned flag is set until then.
+    fn write_after_drops(&self, seq: u64, frame: Vec<u8>) -> Arc<AtomicBool> {
+        let is_queued = Arc::new(AtomicBool::new(true));
+        let flag = Arc::clone(&is_queued);
+        let peer = Arc::clone(&self.peer);
+        let timeout = self.timeout;
+
+        self.peer.owner.after_object_drops(Box::new(move || {
+            flag.store(false, Ordering::Relaxed);
+            let deadline = Deadline::after_unless_debugging(timeout);
+            peer.link.calls.set_deadline(seq, deadline);
+            peer.link.outbox.send(&frame);
+        }));
+        is_queued
     }
 
     /// Completes the error for a peer that is not running, which the caller is about to receive.
@@ -365,19 +478,22 @@ impl UntypedCall {
             self.peer.observe(Observation::Error);
         }
 
-        match &self.object {
+        let error = match &self.object {
             Some((object, ObjectRole::Borrow | ObjectRole::Release)) => {
                 object.explain_loss(error, self.operation())
             }
             Some((_, ObjectRole::Make)) | None => error,
-        }
+        };
+        error.note(NOT_SENT_NOTE)
     }
 
     /// Returns the encoded result.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<CallCompletion<Vec<u8>>> {
         let completion = match ready!(self.poll_answer(cx)) {
             Ok((seq, received)) => self.complete(seq, received),
-            Err(error) => {
+            Err(mut error) => {
+                not_run::warn_if_refused(&self.peer, &self.name, self.caller, &mut error);
+
                 // The call was not sent. If the node is going down, date the failure as `complete`
                 // does.
                 let end_began_at = self.peer.lifecycle.end_began_at();
@@ -389,6 +505,15 @@ impl UntypedCall {
                 }
             }
         };
+
+        // A node may survive a signal, and then answers a late call as usual.
+        if let Some(operation) = self.overtaken_by
+            && let Err(error) = &completion.result
+            && let DetailedKind::NoConnection(_) | DetailedKind::NoProcess(_) =
+                error.unwatched_kind()
+        {
+            not_run::warn_of_late_poll(&self.peer, &self.name, operation);
+        }
         Poll::Ready(completion)
     }
 
@@ -418,19 +543,20 @@ impl UntypedCall {
 
     /// Sends the call at the first poll, and then waits for its answer. Also returns its number.
     fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Result<(u64, ReceivedAnswer), Error>> {
-        self.send_if_unsent()?;
+        self.send_if_unsent(None);
 
         let answered = match &mut self.state {
             CallState::Failed(error) => {
-                let error = error.take().unwrap_or_else(|| {
+                let mut error = error.take().unwrap_or_else(|| {
                     let message = "the future was polled again after it had failed";
                     Error::new(DetailedKind::Io, "call", message)
                 });
+                error.set_unsent(true);
                 return Poll::Ready(Err(error));
             }
             // The fallback should never be needed, because every pending call is answered before
             // its sender is dropped.
-            CallState::Sent { seq, answer } => {
+            CallState::Sent { seq, answer, .. } => {
                 let received = ready!(Pin::new(answer).poll(cx))
                     .unwrap_or_else(|_| ReceivedAnswer::now(CallAnswer::TimedOut));
                 (*seq, received)
@@ -464,15 +590,27 @@ impl UntypedCall {
                 if refusal == CallRefusal::Returned {
                     self.record_returned_err();
                 }
-                Err(self.refusal_error(refusal, text))
+                let mut error = self.refusal_error(refusal, text);
+                if matches!(refusal, CallRefusal::Undef | CallRefusal::BadArg) {
+                    not_run::warn_if_refused(&self.peer, &self.name, self.caller, &mut error);
+                }
+                Err(error)
             }
-            CallAnswer::TimedOut => Err(self.timeout_error(seq)),
+            CallAnswer::TimedOut => {
+                self.warn_if_hindered(seq, GivenUp::TimedOut);
+                Err(self.timeout_error(seq))
+            }
             CallAnswer::Down(reason) => {
                 self.peer.observe(Observation::Error);
                 let message = format!("the node went down: {}", self.peer.explain(&reason));
-                Err(self.error(DetailedKind::NoConnection(Some(reason)), message))
+                let error = self.error(DetailedKind::NoConnection(Some(reason)), message);
+                Err(error.note(SENT_NOTE))
             }
         }
+    }
+
+    fn warn_if_hindered(&self, seq: u64, given_up: GivenUp) {
+        not_run::warn_if_hindered(&self.peer, &self.name, seq, self.caller, given_up);
     }
 
     fn refusal_error(&self, refusal: CallRefusal, text: String) -> Error {
@@ -499,15 +637,11 @@ impl UntypedCall {
         let peer = &self.peer;
         let mut error =
             Error::timeout(self.operation(), self.timeout, "reply").on(peer.identity.node());
-        let is_sync_stalled = peer
-            .is_sync_stalled
-            .as_ref()
-            .is_some_and(|flag| flag.load(Ordering::Relaxed));
 
         let mut hints = Vec::new();
         if peer.pause.is_paused() {
             hints.push(PAUSED_HINT.to_owned());
-        } else if is_sync_stalled {
+        } else if peer.has_stalled_sync() {
             hints.push(STALLED_SYNC_HINT.to_owned());
         } else if let Some(earlier) = peer.link.calls.waits_for(seq) {
             error = error.note(&format!(
@@ -551,8 +685,18 @@ impl<R> Future for Call<R> {
 
 impl Drop for UntypedCall {
     fn drop(&mut self) {
-        let CallState::Sent { seq, answer } = &mut self.state else {
-            return;
+        let (seq, mut answer, is_queued) = match std::mem::replace(&mut self.state, CallState::Done)
+        {
+            CallState::Sent {
+                seq,
+                answer,
+                is_queued,
+            } => (seq, answer, is_queued),
+            CallState::Unsent { .. } => {
+                not_run::warn_if_never_polled(&self.peer, &self.name, self.made);
+                return;
+            }
+            CallState::Failed(_) | CallState::Done => return,
         };
 
         // Close the channel first, so that the I/O thread handles an answer that arrives later.
@@ -562,8 +706,16 @@ impl Drop for UntypedCall {
             Ok(received) if self.caller == CallerKind::Test => {
                 lost_errors::record_abandoned_answer(&self.peer, &self.name, &received)
             }
-            // No answer has arrived yet, or the result was not meant for the test.
-            _ => self.peer.link.calls.stop_waiting(*seq),
+            // The result was not meant for the test.
+            Ok(_) => {}
+            Err(_) => {
+                if is_queued.is_some_and(|is_queued| is_queued.load(Ordering::Relaxed)) {
+                    self.warn_if_hindered(seq, GivenUp::DroppedBehindDestructor);
+                } else {
+                    self.warn_if_hindered(seq, GivenUp::Dropped);
+                }
+                self.peer.link.calls.stop_waiting(seq);
+            }
         }
     }
 }

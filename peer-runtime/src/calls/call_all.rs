@@ -13,13 +13,15 @@ use serde::de::DeserializeOwned;
 
 use super::call::{Call, CallCompletion, DecodeReply, decode_typed};
 use super::callee::Callee;
+use super::discard::HandOver;
 use super::first_failure::{EndedCall, first_failure};
-use super::lost_errors;
 use super::send::{self, SharedArguments};
 use super::spawned_tasks::TokioTaskId;
+use super::{lost_errors, not_run};
 use crate::link::pending_calls::CallName;
 use crate::options::poll_result;
 use crate::state::handle::PeerHandle;
+use crate::state::moment::Moment;
 
 /// The future of [`Nodes::call_all`](crate::Nodes::call_all),
 /// [`hold_all`](crate::PeerSlice::hold_all) and [`with_all`](crate::RemoteSlice::with_all). It
@@ -27,8 +29,9 @@ use crate::state::handle::PeerHandle;
 #[must_use = "the calls are not sent until they are awaited"]
 pub struct CallAll<R>(CallBatch<R>);
 
-/// The future of [`Nodes::try_call_all`](crate::Nodes::try_call_all). It sends the calls when it is
-/// first polled.
+/// The future of [`Nodes::try_call_all`](crate::Nodes::try_call_all),
+/// [`try_hold_all`](crate::PeerSlice::try_hold_all) and
+/// [`try_with_all`](crate::RemoteSlice::try_with_all). It sends the calls when it is first polled.
 #[must_use = "the calls are not sent until they are awaited"]
 pub struct TryCallAll<R>(CallBatch<R>);
 
@@ -38,7 +41,27 @@ impl<R> CallAll<R> {
         self.0.timeout = timeout;
         self
     }
+
+    /// Like `poll`, and shows each node's index and result to `on_result` when it arrives.
+    pub(crate) fn poll_showing(
+        &mut self,
+        cx: &mut Context<'_>,
+        on_result: &mut OnResult<'_, R>,
+    ) -> Poll<Result<Vec<R>, Error>> {
+        let mut calls = ready!(self.0.poll(cx, on_result));
+        if calls.iter().any(|call| call.completion.result.is_err()) {
+            // Deliver only the first failure, whose error lists the others.
+            calls = vec![first_failure(calls)];
+        } else {
+            for object in calls.iter().filter_map(|ended| ended.call.made_object()) {
+                object.hand_over.get_or_init(HandOver::now);
+            }
+        }
+        Poll::Ready(self.0.deliver_results(calls))
+    }
 }
+
+type OnResult<'a, R> = dyn FnMut(usize, &Result<R, Error>) + 'a;
 
 impl<R> TryCallAll<R> {
     /// Sets the time limit, as [`Call::timeout`] does for one call.
@@ -52,12 +75,7 @@ impl<R> Future for CallAll<R> {
     type Output = Result<Vec<R>, Error>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let mut calls = ready!(self.0.poll(cx));
-        if calls.iter().any(|call| call.completion.result.is_err()) {
-            // Deliver only the first failure, whose error lists the others.
-            calls = vec![first_failure(calls)];
-        }
-        Poll::Ready(self.0.deliver_results(calls))
+        self.poll_showing(cx, &mut |_, _| {})
     }
 }
 
@@ -65,7 +83,7 @@ impl<R> Future for TryCallAll<R> {
     type Output = Vec<Result<R, Error>>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let calls = ready!(self.0.poll(cx));
+        let calls = ready!(self.0.poll(cx, &mut |_, _| {}));
         Poll::Ready(self.0.deliver_results(calls))
     }
 }
@@ -77,6 +95,7 @@ pub(crate) struct CallBatch<R> {
     name: CallName,
     timeout: Duration,
     created_in: Option<TokioTaskId>,
+    made: Moment,
     sent: Vec<SentCall<R>>,
 }
 
@@ -152,6 +171,7 @@ impl<R> CallBatch<R> {
             name,
             timeout: CALL_TIMEOUT,
             created_in: TokioTaskId::current(),
+            made: Moment::now(),
             sent: Vec::new(),
         }
     }
@@ -165,22 +185,25 @@ impl<R> CallBatch<R> {
     }
 
     /// Waits until every call has ended, and returns them in the order of the peers.
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Vec<EndedCall<R>>> {
+    fn poll(
+        &mut self,
+        cx: &mut Context<'_>,
+        on_result: &mut OnResult<'_, R>,
+    ) -> Poll<Vec<EndedCall<R>>> {
         if let Some(unsent) = self.unsent.take() {
             for call in unsent.into_calls() {
                 self.sent.push(SentCall {
-                    call: call.timeout(self.timeout),
+                    call: call.timeout(self.timeout).made_at(self.made),
                     completion: None,
                 });
             }
         }
 
-        for sent in self
-            .sent
-            .iter_mut()
-            .filter(|sent| sent.completion.is_none())
-        {
-            if let Poll::Ready(completion) = sent.call.poll_completion(cx) {
+        for (index, sent) in self.sent.iter_mut().enumerate() {
+            if sent.completion.is_none()
+                && let Poll::Ready(completion) = sent.call.poll_completion(cx)
+            {
+                on_result(index, &completion.result);
                 sent.completion = Some(completion);
             }
         }
@@ -231,6 +254,12 @@ impl<R> CallBatch<R> {
 /// The failures so far are lost if the caller does not wait for the other nodes.
 impl<R> Drop for CallBatch<R> {
     fn drop(&mut self) {
+        if let Some(UnsentCalls::ToPeers { peers, .. }) = &self.unsent {
+            for peer in peers {
+                not_run::warn_if_never_polled(&peer.current(), &self.name, self.made);
+            }
+        }
+
         for EndedCall { call, completion } in self.take_ended() {
             if let Some(failure) = call.error_if_lost(&completion) {
                 lost_errors::record(call.peer(), failure);

@@ -1,7 +1,7 @@
 //! Decides how a node finds the function of a typed call, or why it cannot.
 //!
-//! A node looks a `#[remote]` function up by its type name. Closures and generic functions cannot
-//! have that attribute, so they are named by the position of their code.
+//! A node looks a `#[remote]` function up by its type name. Closures and all other functions are
+//! named by the position of their code.
 
 use peer_base::os::portable_fn::NotPortable;
 use peer_node::diag::error::{DetailedKind, Error};
@@ -40,15 +40,12 @@ impl Callee {
 
     fn new(source: ClosureSource, code: Result<ClosureCode, NotPortable>) -> Self {
         let type_name = source.type_name;
-        // A `#[remote]` function has a `<` in its path if it stands inside a generic item.
-        let is_generic =
-            type_name.contains('<') && registry::find(&FunctionRef::Typed(type_name)).is_err();
-        let is_plain_function =
-            !source.is_anonymous() && !is_generic && code != Err(NotPortable::HasData);
+        let is_remote =
+            !source.is_anonymous() && registry::find(&FunctionRef::Typed(type_name)).is_ok();
 
-        if is_plain_function {
+        if is_remote {
             Self {
-                name: CallName::new(type_name),
+                name: CallName::of_remote(source),
                 lookup: Lookup::ByTypeName(type_name),
             }
         } else {
@@ -89,9 +86,6 @@ impl Callee {
         match self.lookup {
             Lookup::ByTypeName(type_name) => {
                 let function = FunctionRef::Typed(type_name);
-                if let Err(refused) = registry::find(&function) {
-                    return Err(undef(&refused.text, NOT_REMOTE_HINT));
-                }
                 let is_build_known = peer.link.hello.get().is_some();
                 if is_build_known && !peer.link.is_same_build() {
                     return Err(undef(OTHER_BUILD_TYPES, APPLY_HINT));
@@ -153,8 +147,20 @@ pub(super) fn check_has_code(
     Err(error.hint(OTHER_BUILD_CODE_HINT))
 }
 
-const NOT_REMOTE_HINT: &str =
-    "put `#[remote]` on the function, or call it in a closure, as in `async || function()`";
+/// Fails if `peer` runs another build, which may not know how to report the beginning of a call.
+pub(super) fn check_can_notify(
+    peer: &Incarnation,
+    operation: impl FnOnce() -> String,
+) -> Result<(), Error> {
+    if peer.link.is_same_build() {
+        return Ok(());
+    }
+    let problem = "`begin` works only in a node that runs the test's own executable";
+    let hint = "pass the call to `tokio::spawn`, and wait for a message or a line of its function";
+    Err(peer
+        .error(DetailedKind::Undef, operation(), problem)
+        .hint(hint))
+}
 
 const OTHER_BUILD_TYPES: &str =
     "the node and its origin run different executables, so `call` cannot check the types";

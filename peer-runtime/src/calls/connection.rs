@@ -18,8 +18,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{buffers, io_thread};
-use peer_node::api::codec;
 use peer_node::api::mailbox::MailboxMessage;
+use peer_node::api::{codec, value};
 use peer_node::protocol::link::reader::{AsyncFdReader, TryReadOutcome};
 use peer_node::protocol::wire::frame::{FrameStream, StreamItem};
 use peer_node::protocol::wire::message::{self, ToOrigin, ToPeer};
@@ -366,9 +366,24 @@ pub(crate) fn complete_call(peer: &Incarnation, seq: u64, answer: CallAnswer) {
     }
 
     // The answer comes back if the test has stopped waiting for it.
-    if let Some(abandoned) = call.send_answer(answer) {
-        lost_errors::record_abandoned_answer(peer, &call.name, &abandoned);
+    let abandoned = call.send_answer(answer);
+    if let Some(abandoned) = &abandoned {
+        lost_errors::record_abandoned_answer(peer, &call.name, abandoned);
     }
+
+    if abandoned.is_some_and(|abandoned| has_value(&abandoned.answer)) {
+        peer.link.late_results.record_late(&call.name);
+    } else {
+        peer.link.late_results.record_other(&call.name);
+    }
+}
+
+/// Whether the function has returned something other than `()` or an error.
+fn has_value(answer: &CallAnswer) -> bool {
+    let CallAnswer::Reply(payload) = answer else {
+        return false;
+    };
+    !value::is_err(payload) && value::encode(&()).is_ok_and(|unit| unit != *payload)
 }
 
 /// Forwards output to the console. The output may contain a crash notice, which means that the node
@@ -458,6 +473,7 @@ fn handle_message(
         }
         ToOrigin::Note { text } => peer.console.note(text),
         ToOrigin::Lost { text } => lost_errors::record_from_node(peer, text),
+        ToOrigin::Begun { seq } => peer.link.calls.record_begun(seq),
         ToOrigin::Pong => peer.link.probe.lock().on_pong(),
         ToOrigin::Hello { .. } => return Err(Reason::Protocol("a second hello".to_owned())),
         ToOrigin::Bye => {

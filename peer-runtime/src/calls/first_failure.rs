@@ -75,6 +75,10 @@ pub(super) fn first_failure<R>(mut calls: Vec<EndedCall<R>>) -> EndedCall<R> {
     // This always matches, because at least one call has failed.
     if let Err(mut error) = first.completion.result {
         for other in &calls {
+            match &other.completion.result {
+                Ok(_) => error.set_unsent(false),
+                Err(other_error) => error.merge(other_error),
+            }
             if let Some(text) = other.failure_text() {
                 let node = other.call.peer().identity.node();
                 error = error.note(&format!("also on node `{node}`: {}", one_line(&text)));

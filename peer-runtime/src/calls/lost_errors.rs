@@ -32,7 +32,11 @@ pub(crate) fn record_unsent(peer: &Incarnation, error: &Error) {
         || peer.lifecycle.exit_allowance.is_allowed()
         || peer.lifecycle.has_allowed_exit();
 
-    let lost_error = |kind| LostError::new(kind, &error.unwatched_summary());
+    let text = match error.unwatched_hint() {
+        Some(hint) => format!("{}; {hint}", error.unwatched_summary()),
+        None => error.unwatched_summary(),
+    };
+    let lost_error = |kind| LostError::new(kind, &text);
     if !is_down_or_stopping {
         record(peer, lost_error(LostErrorKind::Error));
     } else if !is_ended_on_purpose {

@@ -3,20 +3,19 @@
 //! The origin numbers its objects, so it can drop one whose `hold` has timed out or was abandoned.
 //! Each handle and each unfinished call shares the [`HeldObject`], whose drop tells the node.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use peer_base::os::portable_fn::NotPortable;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::Deadline;
 use peer_node::diag::error::{DetailedKind, Error};
 use peer_node::protocol::wire::closure::{ObjectCode, ObjectId};
-use peer_node::protocol::wire::message::{self, ToPeer};
 
 use super::callee::Callee;
+use super::discard::HandOver;
 use super::send::SharedArguments;
 use crate::link::call_name::CallName;
-use crate::link::pending_calls::CallerKind;
+use crate::state::dropped_object::{DroppedObject, ObjectUsage};
 use crate::state::handle::PeerHandle;
 use crate::state::incarnation::Incarnation;
 use crate::state::peer_state::PeerState;
@@ -50,6 +49,8 @@ pub(crate) struct HeldObject {
     last_sent: Mutex<Option<ObjectRole>>,
     /// Whether the origin knows that `maker` has succeeded.
     pub(super) was_made: AtomicBool,
+    /// Set when `hold_all` has returned the handle.
+    pub(super) hand_over: OnceLock<HandOver>,
 }
 
 impl HeldObject {
@@ -68,6 +69,7 @@ impl HeldObject {
             maker,
             last_sent: Mutex::new(None),
             was_made: AtomicBool::new(false),
+            hand_over: OnceLock::new(),
         })
     }
 
@@ -128,23 +130,22 @@ impl Drop for HeldObject {
         let Some(last_sent) = *self.last_sent.lock() else {
             return;
         };
-        let has_destructor = *self.was_made.get_mut() && last_sent != ObjectRole::Release;
 
-        let (id, type_name) = (self.id, self.type_name);
-        let process = Arc::clone(&self.process);
-        self.process.owner.drop_object(Box::new(move || {
-            let link = &process.link;
-            let seq = link.calls.allocate_seq();
-            // No caller waits, but reports show the call, and a stop of the node waits for it.
-            if has_destructor {
-                let name = CallName::of_drop(id, type_name);
-                let no_limit = Deadline::at(None);
-                let _answer = link.calls.add(seq, name, CallerKind::Library, no_limit);
-                link.calls.stop_waiting(seq);
+        let usage = match last_sent {
+            _ if !*self.was_made.get_mut() => ObjectUsage::NotHeld,
+            ObjectRole::Release => ObjectUsage::NotHeld,
+            ObjectRole::Borrow => ObjectUsage::Used,
+            ObjectRole::Make if self.hand_over.get().is_some_and(HandOver::is_last_event) => {
+                ObjectUsage::Discarded
             }
-            // If the send fails, the object has ended with its process.
-            link.outbox
-                .send(&message::to_frame(&ToPeer::DropObject { seq, id }));
-        }));
+            ObjectRole::Make => ObjectUsage::Unused,
+        };
+        self.handle.launch_spec().owner.drop_object(DroppedObject {
+            process: Arc::clone(&self.process),
+            id: self.id,
+            type_name: self.type_name,
+            held_at: self.maker.name.location,
+            usage,
+        });
     }
 }

@@ -15,6 +15,7 @@ use peer_report::facts::timeline::ActivityKind;
 use serde::Serialize;
 
 use super::callee::{self, CallKind, Callee};
+use super::discard;
 use crate::options::Input;
 use crate::options::peer_kind::{Dialect, PeerKind};
 use crate::os;
@@ -146,7 +147,7 @@ pub(crate) fn named_call_encoding(peer: &Incarnation) -> Encoding {
 
 /// Calls a function in a node that runs the same build as the origin, without a reply.
 pub(crate) fn cast(
-    peer: &Incarnation,
+    peer: &Arc<Incarnation>,
     callee: &Callee,
     encode: &EncodeArguments<'_>,
 ) -> Result<(), Error> {
@@ -158,13 +159,21 @@ pub(crate) fn cast(
     let frame = encode_frame(peer, &header, encode, &operation)?;
     peer.check_running(operation)?;
     callee::check_has_code(peer, &callee.name, operation)?;
-    peer.owner.send_object_drops();
+    discard::count_call();
 
     if callee.name.closure.is_some() {
         let mut running = peer.link.cast_closures.lock();
         running.insert(seq, callee.name.clone());
     }
-    send_frame(peer, &frame, operation)?;
+    if peer.owner.send_object_drops() {
+        let receiver = Arc::clone(peer);
+        peer.owner.after_object_drops(Box::new(move || {
+            // The send fails if the node has gone down meanwhile, which has a verdict of its own.
+            receiver.link.outbox.send(&frame);
+        }));
+    } else {
+        send_frame(peer, &frame, operation)?;
+    }
 
     peer.activities.add(
         ActivityKind::Cast,

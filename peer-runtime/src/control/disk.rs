@@ -14,6 +14,7 @@ use peer_report::facts::disk::sync_fault::SyncFault;
 
 use super::peer::Peer;
 use super::task::io_thread_ended_error;
+use crate::calls::drop_queue;
 use crate::faults::disk::{DiskCommand, DiskDevice};
 use crate::state::handle::{PeerHandle, RestartGuard};
 
@@ -329,6 +330,10 @@ impl Disk {
     /// because a node that syncs each write has unsynced changes at hardly any other time.
     #[doc(hidden)]
     pub async fn power_off(self, tear: Option<u64>) -> Result<PowerLoss, Error> {
+        let current = self.0.current();
+        current.lifecycle.record_end_attempt(POWER_OFF);
+        drop_queue::finish_delayed_drops(&*current.owner).await;
+
         // Run on the I/O thread, so that the power loss continues if this future is dropped.
         let loss = io_thread::run(async move { self.kill_and_roll_back(tear).await }).await;
         loss.ok_or_else(|| io_thread_ended_error(POWER_OFF))?

@@ -16,6 +16,7 @@ use rustix::io::Errno;
 
 use super::peer::Peer;
 use super::task::io_thread_ended_error;
+use crate::calls::drop_queue;
 use crate::options::Signal;
 use crate::state::address;
 use crate::state::handle::PeerHandle;
@@ -40,7 +41,8 @@ impl Peer {
     pub fn stop(&self) -> Stop {
         let current = self.prepare_to_end();
         Stop(Box::pin(async move {
-            current.owner.send_object_drops();
+            current.lifecycle.record_end_attempt("stop");
+            drop_queue::finish_drops(&*current.owner).await;
             // The verdict must know of this request, even if it comes too late.
             current.observe(Observation::EndAttempt);
             let stopped = current
@@ -107,12 +109,11 @@ impl Peer {
     /// }
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let peer = ct_peer!().await?;
-    /// let call = tokio::spawn(peer.call(serve, ()));
-    /// # tokio::task::yield_now().await;
+    /// let serving = peer.call(serve, ()).begin().await?;
     /// peer.kill().await?;
     /// assert_eq!(peer.state(), PeerState::Down(Reason::Killed(9)));
     /// assert_eq!(
-    ///     call.await?.unwrap_err().down_reason(),
+    ///     serving.await.unwrap_err().down_reason(),
     ///     Some(&Reason::Killed(9))
     /// );
     /// # Ok(()) }
@@ -120,6 +121,8 @@ impl Peer {
     pub fn kill(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
         let current = self.prepare_to_end();
         async move {
+            current.lifecycle.record_end_attempt("kill");
+            drop_queue::finish_delayed_drops(&*current.owner).await;
             current.observe(Observation::EndAttempt);
             check_not_down(&current, "kill")?;
 
@@ -215,7 +218,10 @@ impl Peer {
             Signal::Int | Signal::Quit | Signal::Term | Signal::Kill
         );
         let current = if ends_process {
-            self.prepare_to_end()
+            let current = self.prepare_to_end();
+            current.lifecycle.record_end_attempt("signal");
+            peer_node::block_on(drop_queue::finish_delayed_drops(&*current.owner));
+            current
         } else {
             self.current()
         };
@@ -358,6 +364,10 @@ impl PauseChange {
 }
 
 async fn set_paused(current: Arc<Incarnation>, change: PauseChange) -> Result<(), Error> {
+    if change == PauseChange::Pause {
+        drop_queue::finish_delayed_drops(&*current.owner).await;
+    }
+
     // Run on the I/O thread. That thread provides the timers, and continues the operation even if
     // this future is dropped.
     io_thread::run(async move { apply_pause_change(&current, change).await })

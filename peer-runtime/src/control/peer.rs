@@ -65,8 +65,8 @@ impl Peer {
     /// waits 5 s for the result, unless [`Call::timeout`] sets another limit. Calls run
     /// concurrently, in no particular order.
     ///
-    /// `function` is a closure that captures nothing, a generic function, or a function with
-    /// `#[remote]`. Each may be async. To keep an object between calls, use [`hold`](Self::hold).
+    /// `function` is any function, or a closure that captures nothing. It may be async, and need
+    /// not return. To keep an object between calls, use [`hold`](Self::hold).
     ///
     /// ```
     /// # #[tokio::main] async fn main() -> peer::Result {
@@ -84,18 +84,18 @@ impl Peer {
     /// that passes closures on.
     ///
     /// A synchronous function runs outside the node's tokio runtime. An async `#[remote]` function
-    /// is a task of that runtime. An async closure or generic function runs in a `LocalSet` inside
-    /// it, so its future need not be `Send`, but it cannot use `block_in_place`.
+    /// is a task of that runtime. Any other async function or closure has a thread of its own, with
+    /// a `LocalSet` and the timers of that runtime. So its future need not be `Send`, and may block.
     ///
     /// # Errors
     /// - `is_panic` if the function panicked, with the message, source location and backtrace
-    /// - `is_undef` if a plain function has no `#[remote]`, if a closure captures a variable, or if
-    ///   the node runs another build: use [`apply`](Self::apply)
+    /// - `is_undef` if a closure captures a variable, or if the node runs another build: use
+    ///   [`apply`](Self::apply). Such a refusal is also a [warning](crate::Warning::Call).
     /// - `is_returned` if the function returned the error of a [`peer::Result`](crate::Result) or
     ///   an `anyhow::Result`, or a boxed error
     /// - `is_timeout` if the result took too long
     /// - `is_noconnection`, at once, if the node is booting, stopping or down, or goes down during
-    ///   the call
+    ///   the call; [`is_unsent`](Error::is_unsent) tells these apart
     /// - `is_too_large` if the arguments or the result exceed `frame_limit`
     /// - `is_badarg` if the type of an argument refuses its value in the node, and `is_codec` if
     ///   any other encoding or decoding fails; both errors have the message of the type
@@ -185,6 +185,7 @@ impl Peer {
     /// assert_eq!(rows, 5);
     /// # peer.stop().await?; Ok(()) }
     /// ```
+    #[track_caller]
     pub fn apply<R, A>(&self, module: &str, name: &str, args: A) -> Call<R>
     where
         A: Serialize,

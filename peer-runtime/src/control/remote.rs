@@ -49,9 +49,9 @@ pub(crate) use refuse_captures;
 /// }
 /// ```
 ///
-/// `T` needs neither serde nor `Send`. The object is made, used and dropped on one thread inside
-/// the node's tokio runtime, so it can use `tokio::spawn` and `spawn_local`, but not
-/// `block_in_place`.
+/// `T` needs neither serde nor `Send`. The object is made, used and dropped on a thread of its
+/// own. There it can use tokio's timers, sockets, `spawn` and `spawn_local`. It may also block, or
+/// own another runtime, as many synchronous clients do.
 ///
 /// # Closures
 /// Each method takes an async closure that captures nothing, or an async function. Its argument is
@@ -63,22 +63,28 @@ pub(crate) use refuse_captures;
 /// # Calls take turns
 /// The calls of one object run one after the other, in the order in which they were sent. A call
 /// that has timed out keeps the object until it ends. So do not wait inside [`with`](Self::with)
-/// for something that only a later call can cause. After a panic, the object stays as the closure
-/// has left it.
+/// for something that only a later call can cause. A call that times out while it waits for its
+/// turn is a [warning](crate::Warning::Call). After a panic, the object stays as the closure has
+/// left it.
 ///
 /// Other objects are not held up, even by code that blocks its thread. If a node has more than 256
 /// objects and running async closures, they share threads, and only an `await` lets the others run.
 ///
 /// # The end of an object
-/// Clones refer to the same object. Soon after the last one is dropped, the node drops the object,
-/// once its pending calls have ended. The test goes on meanwhile, so await
-/// [`release`](Self::release) if its next step needs the destructor to have run, for example to
-/// free a port or a lock. A stop of the node and the end of the test wait up to 5 s for such a
-/// destructor, and its panic is a [warning](crate::Warning::Panic); the book's limits have the
-/// exceptions. The objects of a failing test stay until its report has inspected the nodes.
+/// Clones refer to the same object. When the last one is dropped, the node drops the object, once
+/// its pending calls have ended. Objects end one after the other, in the order in which the test
+/// drops them. The test's next call or cast to any node waits for that, and so do a stop, a restart,
+/// a kill, a pause and the end of the test. Other code goes on meanwhile, so await
+/// [`release`](Self::release) before the test itself binds the object's port or takes its lock.
+///
+/// Each object gets 5 s. A destructor that needs longer is a [warning](crate::Warning::Object), and
+/// so is [its panic](crate::Warning::Panic). Nothing waits for an object in a paused node; the
+/// book's limits have the other exceptions. The objects of a failing test stay until its report has
+/// inspected the nodes.
 ///
 /// A kill, a stop or a restart of the node ends a held object without its destructor. Each later
 /// call fails with `is_noconnection`, and [`hold_again`](Self::hold_again) makes a new object.
+#[must_use = "the node drops the object with its last handle; keep it, as in `let _object = ..`"]
 pub struct Remote<T> {
     object: Arc<HeldObject>,
     object_type: PhantomData<fn() -> T>,

@@ -10,6 +10,7 @@ use peer_node::diag::error::{DetailedKind, Error};
 use super::peer::Peer;
 use super::task::{StartKind, io_thread_ended_error};
 use super::{resolve, spawn};
+use crate::calls::drop_queue;
 use crate::options::StartOptions;
 use crate::state::handle::{LaunchSpec, RestartGuard};
 use crate::state::machine::LifecycleRequest;
@@ -123,7 +124,8 @@ pub async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> 
     };
     let handle = Arc::clone(&peer.handle);
     let old = peer.current();
-    old.owner.send_object_drops();
+    old.lifecycle.record_end_attempt(RESTART);
+    drop_queue::finish_drops(&*old.owner).await;
 
     let new_spec = match options {
         // This must not run on the I/O thread, because `post_process_args` is user code.

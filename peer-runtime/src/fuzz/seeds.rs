@@ -180,6 +180,7 @@ fn frames_to_peer() -> Vec<Vec<u8>> {
             &[],
         ),
         frame(&ToPeer::Backtrace { seq: 300, panic: 2 }, &[]),
+        frame(&ToPeer::NotifyBegin { seq: 3 }, &[]),
         frame(&closure, &[0]),
         frame(
             &ToPeer::DropObject {

@@ -11,6 +11,8 @@ pub struct CallName {
     /// The path of the function that runs in the node, or `closure at` a source location. Reports
     /// look for the path of a `#[remote]` function in the node's stacks.
     pub function: Arc<str>,
+    /// The source location of the call. For a drop, it is that of the call that made the object.
+    pub(crate) location: &'static Location<'static>,
     /// The rank that the call runs, if `function` is the body of an `everywhere` test.
     rank: Option<usize>,
     /// Set for a function that the node finds by the position of its code.
@@ -21,7 +23,7 @@ pub struct CallName {
     pub(crate) is_drop: bool,
 }
 
-/// Where a closure or a generic function is in the source code.
+/// Where a closure or a function without `#[remote]` is in the source code.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClosureSource {
     pub(crate) type_name: &'static str,
@@ -46,9 +48,11 @@ impl ClosureSource {
 }
 
 impl CallName {
+    #[track_caller]
     pub fn new(function: impl Into<Arc<str>>) -> Self {
         Self {
             function: function.into(),
+            location: Location::caller(),
             rank: None,
             closure: None,
             object: None,
@@ -71,16 +75,40 @@ impl CallName {
             Self::new(source.type_name)
         };
         Self {
+            location: source.sent_at,
             closure: Some(source),
             ..named
         }
     }
 
-    pub(crate) fn of_drop(object: ObjectId, type_name: &str) -> Self {
+    /// Names the call of a `#[remote]` function.
+    pub(crate) fn of_remote(source: ClosureSource) -> Self {
         Self {
+            location: source.sent_at,
+            ..Self::new(source.type_name)
+        }
+    }
+
+    pub(crate) fn of_drop(
+        object: ObjectId,
+        type_name: &str,
+        held_at: &'static Location<'static>,
+    ) -> Self {
+        Self {
+            location: held_at,
             object: Some(object),
             is_drop: true,
             ..Self::new(format!("drop of {type_name}"))
+        }
+    }
+
+    /// Returns the quoted name, with the source location of the call unless the name has it.
+    pub(crate) fn with_location(&self) -> String {
+        let location = self.location.to_string();
+        if self.function.ends_with(&location) {
+            format!("`{self}`")
+        } else {
+            format!("`{self}` at {location}")
         }
     }
 

@@ -5,8 +5,8 @@
 //! only if that call's deadline is earlier still.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, Instant};
 
 use peer_base::diag::reason::Reason;
@@ -55,6 +55,18 @@ impl CallAnswer {
             Self::Raised(exception) => Some(exception.to_string()),
             Self::Refused(_, text) => Some(text.clone()),
             Self::Reply(_) | Self::TimedOut | Self::Down(_) => None,
+        }
+    }
+
+    /// Whether this answer proves that the function has begun.
+    fn shows_beginning(&self) -> bool {
+        match self {
+            Self::Reply(_) | Self::Panic(_) | Self::Raised(_) => true,
+            Self::Refused(refusal, _) => matches!(
+                refusal,
+                CallRefusal::Returned | CallRefusal::Codec | CallRefusal::TooLarge
+            ),
+            Self::TimedOut | Self::Down(_) => false,
         }
     }
 }
@@ -146,7 +158,7 @@ impl CallTable {
         let mut timed_out_callers = Vec::new();
         for call in self.pending.values_mut() {
             if call.deadline().is_some_and(|deadline| deadline <= now) {
-                timed_out_callers.extend(call.caller.take());
+                timed_out_callers.extend(call.give_up());
             }
         }
 
@@ -169,6 +181,10 @@ impl CallTable {
         users
     }
 
+    fn caller_of(&mut self, seq: u64) -> Option<&mut WaitingCaller> {
+        self.pending.get_mut(&seq)?.caller.as_mut()
+    }
+
     fn earliest_deadline(&self) -> Option<Instant> {
         self.pending
             .values()
@@ -183,11 +199,15 @@ pub(crate) struct PendingCall {
     made_by: CallerKind,
     /// `None` if the call has timed out or was dropped, although it still runs in the node.
     caller: Option<WaitingCaller>,
+    /// When the call lost its caller.
+    given_up_at: Option<Instant>,
 }
 
 struct WaitingCaller {
     deadline: Deadline,
     answer_tx: oneshot::Sender<ReceivedAnswer>,
+    /// Set while the caller waits for the function to begin.
+    begun_tx: Option<oneshot::Sender<()>>,
 }
 
 impl PendingCall {
@@ -195,9 +215,16 @@ impl PendingCall {
         &*self.name.function == INTERNAL_QUERY
     }
 
-    fn waits_for(&self, object_users: &BTreeMap<ObjectId, &Self>) -> Option<CallName> {
+    /// Returns the earlier call that uses this call's object.
+    fn waits_for<'a>(&self, object_users: &BTreeMap<ObjectId, &'a Self>) -> Option<&'a Self> {
         let user = *object_users.get(&self.name.object?)?;
-        (!std::ptr::eq(user, self)).then(|| user.name.clone())
+        (!std::ptr::eq(user, self)).then_some(user)
+    }
+
+    /// Takes the caller, which no longer waits for the answer.
+    fn give_up(&mut self) -> Option<WaitingCaller> {
+        self.given_up_at.get_or_insert_with(Instant::now);
+        self.caller.take()
     }
 
     /// When the call times out. `None` if it has no time limit, or no caller.
@@ -231,7 +258,15 @@ impl PendingCall {
     pub(crate) fn send_answer(&mut self, answer: CallAnswer) -> Option<ReceivedAnswer> {
         let received = ReceivedAnswer::now(answer);
         let undelivered = match self.caller.take() {
-            Some(caller) => caller.answer_tx.send(received).err(),
+            Some(caller) => {
+                if let Some(begun_tx) = caller.begun_tx
+                    && received.answer.shows_beginning()
+                {
+                    // The send fails if the caller is just giving up.
+                    let _ = begun_tx.send(());
+                }
+                caller.answer_tx.send(received).err()
+            }
             None => Some(received),
         };
 
@@ -271,7 +306,7 @@ impl PendingCalls {
                 name: call.name.clone(),
                 elapsed: now.saturating_duration_since(call.started_at),
                 has_caller: call.caller.is_some(),
-                waits_for: call.waits_for(&object_users),
+                waits_for: call.waits_for(&object_users).map(|user| user.name.clone()),
             })
             .collect();
         drop(table);
@@ -285,7 +320,21 @@ impl PendingCalls {
     /// Returns the earlier call on the same object, if the call `seq` waits for one.
     pub(crate) fn waits_for(&self, seq: u64) -> Option<CallName> {
         let table = self.table.lock();
-        table.pending.get(&seq)?.waits_for(&table.object_users())
+        let user = table.pending.get(&seq)?.waits_for(&table.object_users())?;
+        Some(user.name.clone())
+    }
+
+    /// Like [`waits_for`](Self::waits_for), but only for a call that the test had given up before
+    /// it sent the call `seq`.
+    pub(crate) fn waits_for_abandoned(&self, seq: u64) -> Option<CallName> {
+        let table = self.table.lock();
+        let call = table.pending.get(&seq)?;
+        call.name.object?;
+        let user = call.waits_for(&table.object_users())?;
+
+        let was_abandoned =
+            user.made_by == CallerKind::Test && user.given_up_at? <= call.started_at;
+        was_abandoned.then(|| user.name.clone())
     }
 
     /// Registers the call `seq`, and returns the receiver for its answer. If the node is already
@@ -312,10 +361,27 @@ impl PendingCalls {
             caller: Some(WaitingCaller {
                 deadline,
                 answer_tx,
+                begun_tx: None,
             }),
+            given_up_at: None,
         };
         table.pending.insert(seq, call);
 
+        self.arm_timer(table, deadline);
+        answer_rx
+    }
+
+    /// Replaces the deadline of the call `seq`, if its caller still waits.
+    pub(crate) fn set_deadline(&self, seq: u64, deadline: Deadline) {
+        let mut table = self.table.lock();
+        if let Some(caller) = table.caller_of(seq) {
+            caller.deadline = deadline;
+            self.arm_timer(table, deadline);
+        }
+    }
+
+    /// Makes sure that [`expire`](Self::expire) wakes by `deadline`.
+    fn arm_timer(&self, mut table: MutexGuard<'_, CallTable>, deadline: Deadline) {
         if let Some(deadline) = deadline.instant()
             && table.next_deadline.is_none_or(|next| deadline < next)
         {
@@ -323,7 +389,30 @@ impl PendingCalls {
             drop(table);
             self.earlier_deadline.notify_one();
         }
-        answer_rx
+    }
+
+    /// Sets the channel that learns when the function of the call `seq` has begun. It is dropped
+    /// if the call fails without that.
+    pub(crate) fn watch_beginning(&self, seq: u64, begun_tx: oneshot::Sender<()>) {
+        if let Some(caller) = self.table.lock().caller_of(seq) {
+            caller.begun_tx = Some(begun_tx);
+        }
+    }
+
+    /// Records that the function of the call `seq` has begun, which ends that call's time limit.
+    pub(crate) fn record_begun(&self, seq: u64) {
+        let mut table = self.table.lock();
+        let Some(caller) = table.caller_of(seq) else {
+            return;
+        };
+        caller.deadline = Deadline::at(None);
+        let begun_tx = caller.begun_tx.take();
+
+        // Wake the caller after releasing the lock, because its waker may run user code.
+        drop(table);
+        if let Some(begun_tx) = begun_tx {
+            let _ = begun_tx.send(());
+        }
     }
 
     /// Whether the call `seq` is an internal query of the origin, as opposed to a call by the user.
@@ -343,7 +432,7 @@ impl PendingCalls {
         let Some(call) = table.pending.get_mut(&seq) else {
             return;
         };
-        let caller = call.caller.take();
+        let caller = call.give_up();
 
         // Drop the sender after releasing the lock, because the drop may run user code.
         drop(table);

@@ -10,6 +10,7 @@ use peer_node::diag::panic::RemoteBacktrace;
 
 use super::call_name::CallName;
 use super::handshake::NodeHello;
+use super::late_results::LateResults;
 use super::outbox::Outbox;
 use super::pending_calls::PendingCalls;
 use super::probe::LinkProbe;
@@ -26,6 +27,7 @@ pub struct ControlLink {
     pub(crate) outbox: Outbox,
     pub(crate) streams: IncomingStreams,
     pub(crate) calls: PendingCalls,
+    pub(crate) late_results: LateResults,
     /// The closures that were cast and have not ended, by their numbers.
     pub(crate) cast_closures: Mutex<BTreeMap<u64, CallName>>,
     /// Weak references to the backtraces of the node's panics that may still be fetched.

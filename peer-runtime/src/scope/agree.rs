@@ -1,14 +1,17 @@
 //! Repeats the calls of several nodes until they give the same answer.
 
 use std::fmt::Debug;
+use std::future::poll_fn;
 use std::panic::Location;
 use std::time::Duration;
 
+use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::UNLIMITED;
 use peer_node::api::value;
 use peer_node::diag::error::{DetailedKind, Error};
 use serde::Serialize;
 
+use super::answer_log::AnswerLog;
 use super::eventually;
 use crate::calls::call_all::CallAll;
 use crate::control::peer::Peer;
@@ -44,40 +47,48 @@ impl Agreement {
             ));
         }
 
+        let log = &Mutex::new(AnswerLog::new(peers.iter().map(Peer::name)));
         let check = move || {
-            let answers = ask_all(peers).timeout(UNLIMITED);
+            let mut calls = ask_all(peers).timeout(UNLIMITED);
+            log.lock().begin_round();
             async move {
+                let mut record = |index, result: &_| log.lock().record(index, describe(result));
+                let answers = poll_fn(|cx| calls.poll_showing(cx, &mut record)).await;
+
                 // An error of this block means "not yet". An error in `result` ends the wait.
-                let result = match answers.await {
-                    Ok(answers) => Ok(common_answer(peers, answers)?),
+                let not_yet = || log.lock().to_string();
+                let result = match answers {
+                    Ok(answers) => Ok(common_answer(answers).ok_or_else(not_yet)?),
                     // A watched read would count as the receipt of the error by the test.
-                    Err(error) if is_transient(error.unwatched_kind()) => {
-                        return Err(error.without_output().to_string());
-                    }
+                    Err(error) if is_transient(error.unwatched_kind()) => return Err(not_yet()),
                     Err(error) => Err(error),
                 };
                 // In a tuple, `eventually` does not judge the result again.
                 Ok((result,))
             }
         };
-        let (result,) = eventually::poll_until_success("agree", limit, check, caller).await?;
-        result
+
+        let outcome = eventually::poll_until_success("agree", limit, check, caller).await;
+        let log = log.lock();
+        match outcome {
+            Ok((Ok(answer),)) => Ok(answer),
+            Ok((Err(error),)) => Err(error.note(&format!("`agree` at {caller} ended when {log}"))),
+            Err(timeout) if log.is_waiting() => Err(timeout.note(&format!("at the end, {log}"))),
+            Err(timeout) => Err(timeout),
+        }
     }
 }
 
-/// Returns the answer that all peers have given, unless it means "not yet". The error lists the
-/// answer of each peer.
-fn common_answer<R: PartialEq + Debug + Serialize>(
-    peers: &[Peer],
-    mut answers: Vec<R>,
-) -> Result<R, String> {
+/// Returns the answer that all peers have given, unless it means "not yet".
+fn common_answer<R: PartialEq + Serialize>(mut answers: Vec<R>) -> Option<R> {
     let is_negative = value::encode(&answers[0]).is_ok_and(|bytes| value::is_negative(&bytes));
-    if !is_negative && answers.iter().all(|answer| *answer == answers[0]) {
-        return Ok(answers.swap_remove(0));
-    }
+    let is_common = answers.iter().all(|answer| *answer == answers[0]);
+    (is_common && !is_negative).then(|| answers.swap_remove(0))
+}
 
-    let describe =
-        |(peer, answer): (&Peer, &R)| one_line(&format!("`{}` answered {answer:?}", peer.name()));
-    let descriptions: Vec<_> = peers.iter().zip(&answers).map(describe).collect();
-    Err(descriptions.join(", "))
+fn describe<R: Debug>(result: &Result<R, Error>) -> String {
+    match result {
+        Ok(answer) => one_line(&format!("answered {answer:?}")),
+        Err(error) => format!("failed ({})", one_line(&error.unwatched_text())),
+    }
 }

@@ -18,13 +18,15 @@ use super::{current, route};
 use crate::control::peer::Peer;
 use crate::options::StartOptions;
 use crate::os::functions::{callers, name_contains};
+use crate::state::dropped_object::DroppedObject;
 use crate::state::handle::{OwningScope, PeerHandle};
 use crate::state::incarnation::Incarnation;
 use crate::state::scoped_names::ScopedNames;
 use crate::verdicts::incident::Incident;
 use crate::verdicts::incidents::Incidents;
 use crate::verdicts::observation::{self, Observation};
-use crate::verdicts::owner::{ObjectDrop, PeerEvent, PeerEventSink, PeerOwner};
+use crate::verdicts::owner::{AfterDrops, PeerEvent, PeerEventSink, PeerOwner};
+use crate::verdicts::pending_warning::{PendingWarning, WarningMessage};
 
 impl PeerEventSink for Scope {
     fn on_event(&self, name: &str, event: PeerEvent<'_>) {
@@ -59,7 +61,17 @@ impl PeerEventSink for Scope {
     }
 }
 
+/// Returns the scope of the calling thread's test, unless that has ended.
+fn running_test() -> Option<Scope> {
+    current::test_scope().filter(|test| !test.has_ended())
+}
+
 impl Scope {
+    /// Returns the scope whose code is using a peer of this one: the running test, or else this.
+    fn calling_scope(&self) -> Self {
+        running_test().unwrap_or_else(|| self.clone())
+    }
+
     /// Takes the owner of this scope down, because its peer `name` went down with
     /// `PeerDown::Crash`.
     ///
@@ -103,17 +115,26 @@ impl PeerOwner for Scope {
         self.has_ended()
     }
 
-    fn drop_object(&self, object_drop: ObjectDrop) {
-        match current::test_scope() {
-            Some(test) if !test.has_ended() => test.0.delayed_drops.add(object_drop),
-            _ => object_drop(),
-        }
+    fn has_delayed_drops(&self) -> bool {
+        self.calling_scope().0.delayed_drops.has_unsent()
     }
 
-    fn send_object_drops(&self) {
-        if let Some(test) = current::test_scope() {
-            test.0.delayed_drops.send_unless_kept();
-        }
+    fn send_object_drops(&self) -> bool {
+        let drops = &self.calling_scope().0.delayed_drops;
+        drops.send_unless_kept();
+        drops.queue.is_busy()
+    }
+
+    fn after_object_drops(&self, work: AfterDrops) {
+        self.calling_scope().0.delayed_drops.queue.add_work(work);
+    }
+
+    fn hurry_object_drops(&self) {
+        self.calling_scope().0.delayed_drops.queue.hurry();
+    }
+
+    fn warn_caller(&self, message: WarningMessage) -> PendingWarning {
+        self.calling_scope().incidents().raise_warning(message)
     }
 
     /// Whether an error that a peer causes at this moment would go to the test's own code.
@@ -215,6 +236,13 @@ impl OwningScope for Scope {
             if let Some(hooks) = current::THREAD_HOOKS.get() {
                 (hooks.flush_output)();
             }
+        }
+    }
+
+    fn drop_object(&self, object: DroppedObject) {
+        match running_test() {
+            Some(test) => test.0.delayed_drops.add(object),
+            None => self.0.delayed_drops.queue.add_drop(object),
         }
     }
 

@@ -146,6 +146,8 @@ impl Scope {
             None => IncidentPolicy::from_environment(),
         };
 
+        let incidents = Arc::new(Incidents::new(policy));
+
         Self(Arc::new(ScopeState {
             name,
             peers,
@@ -156,14 +158,14 @@ impl Scope {
             end_reason: OnceLock::new(),
             has_begun_final_stop: AtomicBool::new(false),
             crash_listener: listener,
-            incidents: Arc::new(Incidents::new(policy)),
+            delayed_drops: DelayedDrops::new(&incidents),
+            incidents,
             error_consumers: Arc::default(),
             network: ScopeNetwork::nested_in(groups.last().map(Self::network)),
             enclosing_scopes: groups,
             activity_log: TestActivityLog::default(),
             loans: ThreadLoans::default(),
             teardown: TeardownTracker::default(),
-            delayed_drops: DelayedDrops::default(),
             excluded_time: ExcludedTime::default(),
             test_options: OnceLock::new(),
             cleanups: ScopeCleanups::default(),

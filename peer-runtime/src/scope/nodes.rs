@@ -97,32 +97,34 @@ impl Nodes {
     ///
     /// # Errors
     /// The same as `call_all`.
-    pub async fn call_all_within<F, A, M>(
+    #[track_caller]
+    pub fn call_all_within<F, A, M>(
         &self,
         timeout: Duration,
         function: F,
         args: A,
-    ) -> Result<Vec<F::Output>, Error>
+    ) -> impl Future<Output = Result<Vec<F::Output>, Error>>
     where
         F: RemoteFn<A, M> + Copy,
         A: Clone,
     {
-        self.call_all(function, args).timeout(timeout).await
+        self.call_all(function, args).timeout(timeout)
     }
 
     /// The same as [`try_call_all`](Self::try_call_all) with
     /// [`.timeout(timeout)`](TryCallAll::timeout), which new code should use.
-    pub async fn try_call_all_within<F, A, M>(
+    #[track_caller]
+    pub fn try_call_all_within<F, A, M>(
         &self,
         timeout: Duration,
         function: F,
         args: A,
-    ) -> Vec<Result<F::Output, Error>>
+    ) -> impl Future<Output = Vec<Result<F::Output, Error>>>
     where
         F: RemoteFn<A, M> + Copy,
         A: Clone,
     {
-        self.try_call_all(function, args).timeout(timeout).await
+        self.try_call_all(function, args).timeout(timeout)
     }
 }
 

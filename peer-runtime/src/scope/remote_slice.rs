@@ -10,7 +10,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::agree::Agreement;
-use crate::calls::call_all::{CallAll, CallBatch};
+use super::selection;
+use crate::calls::call_all::{CallAll, CallBatch, TryCallAll};
 use crate::calls::object::{ObjectClosure, ObjectRole};
 use crate::control::remote::{Remote, object_closure, refuse_captures};
 
@@ -49,7 +50,28 @@ pub trait RemoteSlice<T: 'static>: sealed::Handles<T> {
         refuse_captures!(F);
         let code = object_code::borrowing(function);
         let closure = object_closure::<F>(ObjectRole::Borrow, code, &args);
-        call_each(&self.to_handles(), &closure)
+
+        let handles = self.to_handles();
+        selection::warn_if_empty("with_all", &handles);
+        call_each(&handles, &closure).into_call_all()
+    }
+
+    /// Like [`with_all`](Self::with_all), but returns the result or the error of each object. Use
+    /// it where only some of them can succeed, as when they compete for a lock.
+    #[track_caller]
+    fn try_with_all<A, F, R, M>(&self, args: A, function: F) -> TryCallAll<R::Output>
+    where
+        A: Serialize + DeserializeOwned + 'static,
+        F: AsyncFn(&mut T, A) -> R,
+        R: RemoteResult<M>,
+    {
+        refuse_captures!(F);
+        let code = object_code::borrowing(function);
+        let closure = object_closure::<F>(ObjectRole::Borrow, code, &args);
+
+        let handles = self.to_handles();
+        selection::warn_if_empty("try_with_all", &handles);
+        call_each(&handles, &closure).into_try_call_all()
     }
 
     /// Repeats [`with_all`](Self::with_all) until all objects give the same answer, and returns
@@ -59,7 +81,7 @@ pub trait RemoteSlice<T: 'static>: sealed::Handles<T> {
     /// # Errors
     /// `is_timeout` after `limit`, with the last answers or errors. `is_badarg` if there are no
     /// handles. Any other error ends the wait, also that of a node which is down, because its
-    /// object cannot come back.
+    /// object cannot come back. That error also shows what the other objects have answered.
     #[track_caller]
     fn agree<A, F, R, M>(
         &self,
@@ -84,13 +106,14 @@ pub trait RemoteSlice<T: 'static>: sealed::Handles<T> {
         let closure = object_closure::<F>(ObjectRole::Borrow, code, &args);
 
         let handles = self.to_handles();
+        selection::warn_if_empty("agree", &handles);
         let agreement = Agreement {
             peers: handles.iter().map(Remote::peer).collect(),
             limit,
             is_transient: |kind| *kind == DetailedKind::Returned,
             caller: Location::caller(),
         };
-        agreement.wait(move |_| call_each(&handles, &closure))
+        agreement.wait(move |_| call_each(&handles, &closure).into_call_all())
     }
 }
 
@@ -114,7 +137,7 @@ mod sealed {
 fn call_each<T: 'static, R: Serialize + DeserializeOwned>(
     handles: &[Remote<T>],
     closure: &ObjectClosure,
-) -> CallAll<R> {
+) -> CallBatch<R> {
     let calls = handles.iter().map(|handle| handle.call(closure)).collect();
-    CallBatch::to_objects(closure.name.clone(), calls).into_call_all()
+    CallBatch::to_objects(closure.name.clone(), calls)
 }

@@ -14,6 +14,7 @@ use peer_base::util::mutex::Mutex;
 use peer_node::diag::error::Error;
 use tokio::sync::Notify;
 
+use super::dropped_object::DroppedObject;
 use super::incarnation::Incarnation;
 use super::own_files::CopyRecord;
 use super::scoped_names::ScopedNames;
@@ -66,6 +67,10 @@ pub trait OwningScope: PeerOwner {
 
     /// Runs on the thread that asks for the end of `peer`, before that request is sent.
     fn before_end_request(&self, peer: &Arc<Incarnation>);
+
+    /// Lets the node drop `object`, after the objects that the caller has dropped before. In a
+    /// test, that waits until the test has shown that it is not failing.
+    fn drop_object(&self, object: DroppedObject);
 
     /// Registers `peer` with this owner, unless it is already registered. Fails if the scope has
     /// ended.

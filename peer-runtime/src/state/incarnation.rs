@@ -5,7 +5,7 @@
 //! `ProcessConsole` and `LifecycleState`.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use peer_base::diag::reason::Reason;
@@ -88,6 +88,13 @@ impl Incarnation {
         if self.lifecycle.unexpected_exit().is_some() {
             self.notify_owner(PeerEvent::VerdictMayChange);
         }
+    }
+
+    /// Whether a fault of the peer's disk is holding or delaying one of its syncs.
+    pub(crate) fn has_stalled_sync(&self) -> bool {
+        self.is_sync_stalled
+            .as_ref()
+            .is_some_and(|flag| flag.load(Ordering::Relaxed))
     }
 
     /// Whether the process has ended by a crash, expected or not.

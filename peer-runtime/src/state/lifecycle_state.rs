@@ -10,6 +10,7 @@ use peer_base::util::mutex::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::machine::LifecycleRequest;
+use super::moment::Moment;
 use super::peer_state::PeerState;
 use crate::options::PeerDown;
 use crate::verdicts::ending::ProcessEnding;
@@ -35,6 +36,8 @@ pub struct LifecycleState {
     pub(crate) ready_at: OnceLock<Instant>,
     /// When the test or the end of its scope first tried to end the process.
     pub(crate) end_requested_at: OnceLock<Instant>,
+    /// The last method with which a caller has tried to end the process, and when it did.
+    last_end_attempt: Mutex<Option<(&'static str, Moment)>>,
     /// How the process ended. Set before the state becomes `Down`.
     pub(crate) ending: OnceLock<ProcessEnding>,
     /// Set if the process exited without being asked to, or if a requested stop failed.
@@ -71,6 +74,7 @@ impl LifecycleState {
             ending_since: Mutex::new(None),
             ready_at: OnceLock::new(),
             end_requested_at: OnceLock::new(),
+            last_end_attempt: Mutex::new(None),
             ending: OnceLock::new(),
             unexpected: OnceLock::new(),
             observations: Arc::default(),
@@ -191,6 +195,17 @@ impl LifecycleState {
         self.ending
             .get()
             .map_or(Reason::ConnectionClosed, |ending| ending.reason().clone())
+    }
+
+    /// Records that the calling thread now ends the process with the method `operation`.
+    pub(crate) fn record_end_attempt(&self, operation: &'static str) {
+        *self.last_end_attempt.lock() = Some((operation, Moment::now()));
+    }
+
+    /// Returns the method with which the thread of `moment` has since tried to end the process.
+    pub(crate) fn end_attempt_since(&self, moment: Moment) -> Option<&'static str> {
+        let (operation, attempted) = (*self.last_end_attempt.lock())?;
+        moment.precedes(attempted).then_some(operation)
     }
 
     /// When the process began to exit on its own, or else when its end was requested.

@@ -12,7 +12,7 @@ use super::fault_band::FaultBand;
 use super::incidents::Incidents;
 use super::lost_error::LostError;
 use super::observation::Observations;
-use super::pending_warning::PendingWarning;
+use super::pending_warning::{PendingWarning, WarningMessage};
 use crate::output::excerpt::JournalExcerpt;
 
 /// Receives events about peers. In a node, it receives events about the node itself.
@@ -56,8 +56,8 @@ pub enum PeerEvent<'a> {
     },
 }
 
-/// Tells a node to drop an object.
-pub type ObjectDrop = Box<dyn FnOnce() + Send>;
+/// Work that waits for the destructors of dropped objects. It runs on the I/O thread.
+pub type AfterDrops = Box<dyn FnOnce() + Send>;
 
 pub trait PeerOwner: PeerEventSink + BarrierGate {
     fn incidents(&self) -> &Incidents;
@@ -67,11 +67,22 @@ pub trait PeerOwner: PeerEventSink + BarrierGate {
 
     fn has_ended(&self) -> bool;
 
-    /// Runs `object_drop` now, or once the calling test has shown that it is not failing.
-    fn drop_object(&self, object_drop: ObjectDrop);
+    /// Whether the caller has dropped objects, and their nodes have not been told yet.
+    fn has_delayed_drops(&self) -> bool;
 
-    /// Runs the drops that `drop_object` has delayed, because the test goes on.
-    fn send_object_drops(&self);
+    /// Ends the delay of the caller's drops, because its test goes on. Returns whether some work
+    /// must wait for drops, and so needs [`after_object_drops`](Self::after_object_drops).
+    fn send_object_drops(&self) -> bool;
+
+    /// Runs `work` once the caller's drops have finished, and after the work that waits already.
+    fn after_object_drops(&self, work: AfterDrops);
+
+    /// Lets the caller's unfinished drops wait only for destructors, and no longer for the calls
+    /// that still use their objects.
+    fn hurry_object_drops(&self);
+
+    /// Gives the calling test a warning, or else this owner.
+    fn warn_caller(&self, message: WarningMessage) -> PendingWarning;
 
     /// Whether the test's own code will see an error that is returned to the current caller.
     fn errors_reach_test(&self) -> bool;

@@ -17,6 +17,8 @@ use std::time::Duration;
 
 use peer_base::util::timeouts::format_duration;
 
+use super::call_warning::{CallWarning, ObjectWarning};
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WarningMessage {
     /// A history contains operations that were never checked.
@@ -130,6 +132,10 @@ pub enum WarningMessage {
     UnclearAnswer { wait: String, answer: String },
     /// A helper of the test has passed this text to `peer::warn`.
     Setup(String),
+    /// A call has tested nothing.
+    Call(CallWarning),
+    /// An object has ended earlier or later than the test's code suggests.
+    Object(ObjectWarning),
 }
 
 impl WarningMessage {
@@ -406,6 +412,8 @@ impl fmt::Display for WarningMessage {
                 "a read of the output of `{node}` may have missed the newest lines: {why}"
             ),
             Self::UnclearAnswer { wait, answer } => write!(f, "{wait} accepted {answer}"),
+            Self::Call(warning) => warning.fmt(f),
+            Self::Object(warning) => warning.fmt(f),
         }
     }
 }

@@ -137,6 +137,31 @@ pub enum Warning {
     /// - A migration function has returned a value that may hold a failure, and that `peer` cannot
     ///   examine.
     Setup,
+    /// A call has tested nothing, because of how the test is written. This warns even if the test
+    /// has received the error:
+    /// - A closure or a plain function was refused, because it captures a variable, is a pointer,
+    ///   or went to a node that runs another executable.
+    /// - Another call was refused: its function is unknown, its arguments cannot be sent or do not
+    ///   fit, or its object has been released. That is silent if the test asks the error for its
+    ///   `kind`, or calls `is_undef`, `is_badarg`, `is_codec` or `is_too_large`.
+    /// - A call was made before the test killed, stopped or restarted its node, but was not awaited
+    ///   before that. [`Call::begin`](crate::Call::begin) starts a function that the test can
+    ///   interrupt.
+    /// - A call timed out before it had begun, because another call was using its object. Or the
+    ///   test dropped a call that was waiting behind an abandoned one, or for a destructor.
+    /// - A call got no result, just after an abandoned call of the same object or function had
+    ///   returned a value. That call may have taken the awaited event.
+    /// - A method such as `call_all` or `agree` was given no node or object, or the function of
+    ///   `agree` returns nothing.
+    ///
+    /// A call to a node that is already down is an ordinary error, and a time-out in a paused node
+    /// is one, too.
+    Call,
+    /// An [object](crate::Remote) has not ended when the test's code suggests:
+    /// - The test discarded a handle of `hold_all` at once, and went on.
+    /// - A destructor did not return within 5 s.
+    /// - An abandoned call kept its object for 5 s after the drop of the last handle.
+    Object,
 }
 
 impl Warning {
@@ -180,6 +205,8 @@ impl Warning {
             FileNotCopied { .. } | LinkNotCopied { .. } => Self::Files,
             Outdated(_) => Self::Outdated,
             Setup(_) => Self::Setup,
+            Call(_) => Self::Call,
+            Object(_) => Self::Object,
         }
     }
 
@@ -217,6 +244,7 @@ impl Warning {
                 | Self::Exploration
                 | Self::Files
                 | Self::Clock
+                | Self::Call
         )
     }
 }

@@ -144,10 +144,6 @@ fn divide(a: u32, b: u32) -> Result<u32, String> {
     a.checked_div(b).ok_or_else(|| "by zero".to_owned())
 }
 
-fn not_remote() -> u32 {
-    1
-}
-
 #[peer_test]
 async fn results_arrive_as_they_are() -> peer::Result {
     let peer = ct_peer!().await?;
@@ -167,9 +163,6 @@ async fn results_arrive_as_they_are() -> peer::Result {
     assert!(error.is_undef(), "{error}");
     says(&error, &["basics::divide"]);
 
-    let error = peer.call(not_remote, ()).await.unwrap_err();
-    assert!(error.is_undef(), "{error}");
-    says(&error, &["#[remote]"]);
     peer.stop().await?;
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Closures and generic functions in `call`, `cast` and `call_all`.
+//! Closures and functions without `#[remote]` in `call`, `cast` and `call_all`.
 
 use std::future::pending;
 use std::rc::Rc;
@@ -47,6 +47,36 @@ async fn each_instance_of_a_generic_function_is_its_own(nodes: Nodes) -> peer::R
     let text = || ("300".to_owned(),);
     assert_eq!(nodes[0].call(parsed::<u8>, text()).await?, None);
     assert_eq!(nodes[0].call(parsed::<u16>, text()).await?, Some(300));
+    Ok(())
+}
+
+fn triple(n: u32) -> u32 {
+    3 * n
+}
+
+async fn announce(to: Address<u32>) {
+    to.send(std::process::id());
+}
+
+#[peer_test(nodes = 2, strict)]
+async fn a_plain_function_runs_wherever_a_closure_does(nodes: Nodes) -> peer::Result {
+    assert_eq!(nodes[0].call(triple, (2,)).await?, 6);
+    assert_eq!(nodes.call_all(triple, (2,)).await?, [6, 6]);
+    assert_eq!(nodes.agree(DEADLINE, triple, (2,)).await?, 6);
+    assert_eq!(
+        nodes[1].call(std::process::id, ()).await.ok(),
+        nodes[1].os_pid()
+    );
+
+    let pids = mailbox("pids");
+    nodes[0].cast(announce, (pids.address(),));
+    assert_eq!(Some(pids.recv_within(DEADLINE).await?), nodes[0].os_pid());
+
+    let error = nodes[0].call(triple, (u32::MAX,)).await.unwrap_err();
+    says(
+        error,
+        &["call to `it::calls::closures::triple`", "overflow"],
+    );
     Ok(())
 }
 

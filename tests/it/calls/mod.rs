@@ -3,6 +3,7 @@
 mod backtraces;
 mod barriers;
 mod basics;
+mod begin;
 mod closures;
 mod each;
 mod error_libraries;
@@ -11,6 +12,8 @@ mod everywhere;
 mod large;
 mod mailboxes;
 mod nested_peers;
+mod never_ran;
+mod object_ends;
 mod objects;
 mod panics;
 mod refused;

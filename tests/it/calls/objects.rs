@@ -1,13 +1,14 @@
 //! Objects that stay in their nodes.
 
 use std::cell::Cell;
+use std::fs::File;
 use std::future::pending;
 use std::net::UdpSocket;
 use std::rc::Rc;
 
 use peer::prelude::*;
 use peer::{Address, ErrorKind, Mailbox, Remote};
-use support::{DEADLINE, SHORT, goes_on, open_gate, says, sent, wait_at_gate};
+use support::{DEADLINE, SHORT, open_gate, says, sent, wait_at_gate};
 
 /// Is neither `Send` nor a serde type. Its destructor needs the runtime, and reports the count.
 struct Counter {
@@ -120,9 +121,10 @@ async fn the_last_handle_drops_the_object_after_its_calls(nodes: Nodes) -> peer:
     drop(abandoned_add);
 
     // A call sends the drop at once, so that it arrives before the earlier calls have ended.
-    goes_on(&nodes[0]).await;
+    let later_call = sent(nodes[0].call(|| (), ()));
     nodes[0].send("go", ());
-    assert_eq!(dropped.recv_within(DEADLINE).await?, 3);
+    later_call.await?;
+    assert_eq!(dropped.recv_within(Duration::ZERO).await?, 3);
     Ok(())
 }
 
@@ -302,6 +304,144 @@ async fn objects_are_asked_until_they_agree(nodes: Nodes) -> peer::Result {
     nodes[1].kill().await?;
     let error = counts.agree(DEADLINE, 5, count_up).await.unwrap_err();
     assert!(error.is_noconnection(), "{error}");
+    says(error, &[&format!("`{}` answered 5", nodes[2].name())]);
+    Ok(())
+}
+
+#[peer_test(nodes = 2, strict)]
+async fn a_failed_agreement_shows_the_events_that_it_has_taken(nodes: Nodes) -> peer::Result {
+    // Each node has the event in another round.
+    let make = async |me: peer::Member, ()| {
+        let mut events = vec![Some("green".to_owned())];
+        events.resize(me.rank() + 1, None);
+        Ok(events)
+    };
+    let queues = nodes.hold_all((), make).await?;
+
+    let next = queues.agree(Duration::from_secs(2), (), async |queue, ()| {
+        queue.pop().flatten()
+    });
+    let error = next.await.unwrap_err();
+    for node in &nodes {
+        let answers = r#"answered None (earlier it answered Some("green"))"#;
+        says(&error, &[&format!("`{}` {answers}", node.name())]);
+    }
+    Ok(())
+}
+
+#[peer_test(nodes = 3, ports = ["gossip"], strict)]
+async fn a_node_joins_late_with_its_rank_and_all_addresses(nodes: Nodes) -> peer::Result {
+    async fn start(me: peer::Member, (): ()) -> peer::Result<(usize, Vec<u16>)> {
+        Ok((
+            me.rank(),
+            me.all().map(|member| member.port("gossip")).collect(),
+        ))
+    }
+    let view = async |member: &mut (usize, Vec<u16>), ()| member.clone();
+    let ports: Vec<_> = nodes.iter().map(|node| node.port("gossip")).collect();
+
+    let mut members = nodes.hold_some(..2, (), start).await?;
+    assert_eq!(members.len(), 2);
+    members.extend(nodes.hold_some(2.., (), start).await?);
+    assert_eq!(
+        members.with_all((), view).await?,
+        [0, 1, 2].map(|rank| (rank, ports.clone()))
+    );
+    assert_eq!(members[2].peer().node(), nodes[2].node());
+
+    let own_cluster = nodes[2..].hold_all((), start).await?;
+    assert_eq!(own_cluster[0].with((), view).await?, (0, vec![ports[2]]));
+    Ok(())
+}
+
+#[peer_test(nodes = 3, strict)]
+async fn exactly_one_object_wins(nodes: Nodes) -> peer::Result {
+    let lock = priv_dir()?.join("lock");
+    let locks = nodes
+        .try_hold_all(lock, async |_, lock| Ok(File::create_new(lock)?))
+        .await;
+    let losers: Vec<_> = locks
+        .iter()
+        .filter_map(|lock| lock.as_ref().err())
+        .collect();
+    assert_eq!(losers.len(), 2);
+    assert!(losers.iter().all(|error| error.is_returned()));
+
+    let paths = nodes
+        .hold_all(priv_dir()?.join("vote"), async |_, path| Ok(path))
+        .await?;
+    let votes = paths
+        .try_with_all((), async |path, ()| {
+            peer::ok(File::create_new(path).map(drop)?)
+        })
+        .await;
+    assert_eq!(votes.len(), 3);
+    assert_eq!(votes.iter().flatten().count(), 1);
+    Ok(())
+}
+
+/// Is built like the synchronous clients of many crates.
+struct SyncClient {
+    runtime: tokio::runtime::Runtime,
+    closed: Address<u32>,
+}
+
+impl SyncClient {
+    fn connect(closed: Address<u32>) -> std::io::Result<Self> {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
+        let client = Self { runtime, closed };
+        client.request(0);
+        Ok(client)
+    }
+
+    fn request(&self, n: u32) -> u32 {
+        self.runtime.block_on(async {
+            tokio::time::timeout(Duration::ZERO, pending::<()>())
+                .await
+                .unwrap_err();
+            tokio::spawn(async move { n + 1 }).await.unwrap()
+        })
+    }
+}
+
+impl Drop for SyncClient {
+    fn drop(&mut self) {
+        self.closed.send(self.request(8));
+    }
+}
+
+#[peer_test(nodes = 1, strict)]
+async fn an_object_may_own_a_runtime(nodes: Nodes) -> peer::Result {
+    let closed = mailbox("closed");
+    let connect = async |closed| Ok(SyncClient::connect(closed)?);
+
+    let client = nodes[0].hold(closed.address(), connect).await?;
+    assert_eq!(
+        client.with(1, async |client, n| client.request(n)).await?,
+        2
+    );
+    client.release().await?;
+    assert_eq!(closed.recv_within(Duration::ZERO).await?, 9);
+
+    drop(client.hold_again().await?);
+    assert_eq!(closed.recv_within(DEADLINE).await?, 9);
+    Ok(())
+}
+
+#[peer_test(nodes = 1, strict)]
+async fn an_object_may_use_the_blocking_functions_of_tokio(nodes: Nodes) -> peer::Result {
+    let lock = nodes[0]
+        .hold(1, async |n: u32| Ok(tokio::sync::Mutex::new(n)))
+        .await?;
+    let sum = lock.with((), async |lock, ()| {
+        let in_place = tokio::task::block_in_place(|| 2);
+        let spawned = tokio::runtime::Handle::current().block_on(tokio::spawn(async { 4 }))?;
+        let local = tokio::task::spawn_local(async { 8 }).await?;
+        peer::ok(*lock.blocking_lock() + in_place + spawned + local)
+    });
+    assert_eq!(sum.await?, 15);
     Ok(())
 }
 

@@ -76,26 +76,12 @@ async fn a_missing_function_is_undef(nodes: Nodes) {
     goes_on(node).await;
 }
 
-#[peer_test(nodes = 1)]
-async fn a_function_without_the_attribute_is_undef_before_anything_is_sent(
-    nodes: Nodes,
-) -> peer::Result {
-    let stopped = ct_peer!().await?;
-    stopped.stop().await?;
+#[peer_test(nodes = 1, strict)]
+async fn only_a_call_by_name_needs_the_attribute(nodes: Nodes) -> peer::Result {
+    assert_eq!(nodes[0].call(not_remote, (1,)).await?, 1);
 
-    // The origin itself finds that the function is missing, so the state of the node does not
-    // matter.
-    for node in [&nodes[0], &stopped] {
-        let error = node.call(not_remote, (1,)).await.unwrap_err();
-        assert!(error.is_undef(), "{error}");
-        assert!(!error.is_noconnection(), "{error}");
-        says(
-            &error,
-            &["calls::refused::", "put `#[remote]` on the function"],
-        );
-    }
-    assert_eq!(not_remote(1), 1);
-    goes_on(&nodes[0]).await;
+    let by_name = nodes[0].apply::<u64, _>(HERE, "not_remote", (1,));
+    assert!(by_name.await.unwrap_err().is_undef());
     Ok(())
 }
 
@@ -125,16 +111,16 @@ const _: () = {
 };
 
 #[peer_test(nodes = 1)]
-async fn two_functions_with_one_name_are_ambiguous(nodes: Nodes) {
+async fn two_functions_with_one_name_are_ambiguous_only_by_name(nodes: Nodes) -> peer::Result {
     let node = &nodes[0];
-    for call in [node.call_twin(), node.apply(HERE, "twin", ())] {
-        let error = call.await.unwrap_err();
-        assert!(error.is_undef(), "{error}");
-        says(&error, &["two functions", "rename one of them"]);
-        let locations = error.to_string().matches("refused.rs:").count();
-        assert_eq!(locations, 2, "both locations are named in: {error}");
-    }
-    goes_on(node).await;
+    let error = node.apply::<u32, _>(HERE, "twin", ()).await.unwrap_err();
+    assert!(error.is_undef(), "{error}");
+    says(&error, &["two functions", "rename one of them"]);
+    let locations = error.to_string().matches("refused.rs:").count();
+    assert_eq!(locations, 2, "both locations are named in: {error}");
+
+    assert_eq!(node.call_twin().await?, 1);
+    Ok(())
 }
 
 /// Can be deserialized, but not serialized.

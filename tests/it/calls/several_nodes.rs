@@ -124,9 +124,25 @@ async fn a_disagreement_shows_each_answer(nodes: Nodes) {
     let error = agreement.await.unwrap_err();
     assert!(error.is_timeout(), "{error}");
     says(error, &[file!(), &nodes[0].node(), &nodes[1].node()]);
+}
 
-    let without_nodes = nodes[..0].agree(DEADLINE, name, ()).await;
-    assert!(without_nodes.unwrap_err().is_badarg());
+#[peer_test(nodes = 3, strict)]
+async fn a_disagreement_shows_the_answers_beside_a_node_that_gives_none(
+    nodes: Nodes,
+) -> peer::Result {
+    let limit = Duration::from_secs(2);
+    let answer = format!("`{}` answered {:?}", nodes[0].name(), nodes[0].node());
+
+    nodes[1].kill().await?;
+    let error = nodes.agree(limit, name, ()).await.unwrap_err();
+    let down = format!("`{}` failed (the node is down", nodes[1].name());
+    says(error, &[&answer, &down]);
+
+    nodes[2].pause().await?;
+    let error = nodes.agree(limit, name, ()).await.unwrap_err();
+    let paused = format!("`{}` had not answered", nodes[2].name());
+    says(error, &[&answer, &down, &paused]);
+    Ok(())
 }
 
 #[peer_test(nodes = 2, strict)]

@@ -33,14 +33,13 @@ fn each_lost_error_warns_and_fails_a_strict_test() {
     let cases = [
         ("cast", &lost, ERROR),
         ("cast with a value", &lost, ERROR),
-        ("cast without remote", &lost, "not_remote"),
         ("cast of a closure", &lost, ERROR),
-        ("cast that captures", &lost, "captures"),
+        ("cast that captures", &lost, "make the variable a parameter"),
         ("panic in a destructor", &panic, PANIC),
         ("spawned agree", &panic, PANIC),
         ("destructor before a stop", &panic, PANIC),
         ("cast of a secret", &lost, "Order::Secret"),
-        ("cast in a node", &lost, "not_remote"),
+        ("cast in a node", &lost, "a pointer"),
         ("cast before a stop", &lost, ERROR),
         ("dropped call", &lost, ERROR),
         ("late error", &lost, ERROR),
@@ -108,7 +107,5 @@ fn the_node_that_failed_is_blamed_and_not_the_wait() {
 
 #[peer_test(nodes = 1, strict, allow = ["lost"])]
 async fn the_kind_can_be_allowed(nodes: Nodes) {
-    fn not_remote() {}
-
-    nodes[0].cast(not_remote, ());
+    nodes[0].cast(|| nodes.len(), ());
 }

@@ -35,6 +35,9 @@ pub const ANY_MODULE: &str = "";
 /// The module that runs the origin's closures in a node, on a thread or in a task.
 pub const CLOSURE_MODULE: &str = "node::closure::";
 
+/// The function that drops an object in a node, after the test has dropped its last handle.
+pub const DESTRUCTOR_RUNNER: &str = "node::objects::run_destructor";
+
 /// Whether `path_in_crate`, the path of an item or of a file, is in a module of this library.
 fn is_own_module(crate_name: &str, path_in_crate: &str) -> bool {
     let module = path_in_crate

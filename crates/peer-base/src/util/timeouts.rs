@@ -15,6 +15,8 @@ pub const BOOT_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a remote call may take, from the first poll of its future until the reply arrives. This
 /// is also the time-out for receiving a message from a mailbox.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a test waits for the end of an object whose last handle it has dropped.
+pub const DESTRUCTOR_TIMEOUT: Duration = CALL_TIMEOUT;
 /// How long a participant waits at a barrier for all others to arrive. This is shorter than the
 /// time limit of a whole test (`DEFAULT_TIMETRAP`), since the barrier's error is more informative.
 pub const BARRIER_TIMEOUT: Duration = Duration::from_secs(30);

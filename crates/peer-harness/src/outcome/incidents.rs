@@ -177,6 +177,7 @@ fn is_missing_in_report(judged: &JudgedIncident) -> bool {
                     | Warning::Answer
                     | Warning::Outdated
                     | Warning::Setup
+                    | Warning::Object
             )
         ),
     }
@@ -245,6 +246,11 @@ fn repetition_key(judged: &JudgedIncident) -> Option<String> {
             Some(format!("{} {}", printed.node, report.dedup_key()))
         }
         Incident::Lost(lost) => Some(lost.to_string()),
+        Incident::PendingWarning(warning) => {
+            // A loop repeats these warnings word for word.
+            let is_about_code = matches!(judged.warning_kind()?, Warning::Call | Warning::Object);
+            is_about_code.then(|| warning.message().to_string())
+        }
         _ => None,
     }
 }

@@ -117,6 +117,17 @@ impl Stacks {
         running
     }
 
+    /// Returns where the running destructors of objects are in the user's code.
+    pub fn destructors(&self) -> Vec<UserTrace> {
+        let mut traces = Vec::new();
+        for (_, threads) in self.0.with_threads() {
+            for thread in threads.iter().filter(|thread| thread.runs_destructor()) {
+                traces.extend(user_frames::extract_trace(&thread.frames));
+            }
+        }
+        traces
+    }
+
     /// Returns the threads and tasks of each node. The result is empty before
     /// [`inspect`](Self::inspect).
     pub fn nodes(&self) -> Vec<NodeStacks> {

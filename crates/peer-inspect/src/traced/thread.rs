@@ -82,6 +82,11 @@ impl Thread {
         self.is_in_own_module(own_code::CLOSURE_MODULE)
     }
 
+    /// Whether the thread drops an object that the node has kept for the origin.
+    pub(super) fn runs_destructor(&self) -> bool {
+        self.is_in_own_module(own_code::DESTRUCTOR_RUNNER)
+    }
+
     /// Converts the thread to an actor. Returns `None` if the thread runs no user code.
     pub(super) fn to_actor(&self) -> Option<Actor> {
         let first_user_index = self.frames.iter().position(StackFrame::is_user_code)?;
@@ -99,8 +104,9 @@ impl Thread {
 
         let runs_closure = self.runs_closure();
         let runtime_role = RuntimeRole::from_frames(outer_frames);
-        // An async closure has a thread of its own, so it may block.
-        let is_in_runtime = runtime_role == Some(RuntimeRole::PollsTask) && !runs_closure;
+        // An async closure or an object has a thread of its own, so it may block.
+        let may_block = runs_closure || self.runs_destructor();
+        let is_in_runtime = runtime_role == Some(RuntimeRole::PollsTask) && !may_block;
         let spawn_id = if runtime_role.is_none() && !runs_closure {
             self.outermost_user_function().unwrap_or(NOT_SPAWNED)
         } else {

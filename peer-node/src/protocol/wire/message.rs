@@ -205,11 +205,11 @@ pub enum ToPeer<'a> {
         #[serde(borrow)]
         function: FunctionRef<'a>,
     },
-    /// Calls or casts a closure or a generic function. The payload is its arguments, and `name` is
+    /// Calls or casts a closure or a plain function. The payload is its arguments, and `name` is
     /// only for reports. A cast ends with an empty `Reply`, so that reports know what still runs.
     ///
-    /// This message and `DropObject` go only to a node of the same build, so their bytes may
-    /// change.
+    /// This message, `DropObject` and `NotifyBegin` go only to a node of the same build, so their
+    /// bytes may change.
     Closure {
         seq: u64,
         is_cast: bool,
@@ -219,6 +219,8 @@ pub enum ToPeer<'a> {
     /// Drops an object after the calls that it has been sent. No handle to it is left. An empty
     /// `Reply` says that its destructor has returned.
     DropObject { seq: u64, id: ObjectId },
+    /// Asks for a [`ToOrigin::Begun`] about the call `seq`, which follows this message.
+    NotifyBegin { seq: u64 },
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
@@ -272,6 +274,8 @@ pub enum ToOrigin<'a> {
     IoRequest,
     /// An error that no caller receives: a cast has failed, or a message is lost.
     Lost { text: &'a str },
+    /// The function of the call `seq` has begun. Its reply may overtake this message.
+    Begun { seq: u64 },
 }
 
 /// The error for a frame that does not contain a valid message.

@@ -12,18 +12,26 @@ use std::time::{Duration, Instant};
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 
-use crate::verdicts::owner::ObjectDrop;
+use crate::calls::drop_queue::DropQueue;
+use crate::state::dropped_object::{DroppedObject, ObjectUsage};
+use crate::verdicts::call_warning::ObjectProblem;
+use crate::verdicts::incidents::Incidents;
 
 /// How long a drop waits for the test to return.
 const MAX_DELAY: Duration = Duration::from_millis(200);
 
 /// The drops that the code of one test has asked for, and that are not sent yet.
-#[derive(Clone, Default)]
-pub(crate) struct DelayedDrops(Arc<Mutex<DelayState>>);
+#[derive(Clone)]
+pub(crate) struct DelayedDrops {
+    state: Arc<Mutex<DelayState>>,
+    /// Where the drops go after their delay.
+    pub(crate) queue: DropQueue,
+    incidents: Arc<Incidents>,
+}
 
 #[derive(Default)]
 struct DelayState {
-    drops: Vec<ObjectDrop>,
+    drops: Vec<DroppedObject>,
     /// When the first of `drops` was added.
     first_added_at: Option<Instant>,
     has_timer: bool,
@@ -32,9 +40,17 @@ struct DelayState {
 }
 
 impl DelayedDrops {
-    pub(crate) fn add(&self, object_drop: ObjectDrop) {
-        let mut state = self.0.lock();
-        state.drops.push(object_drop);
+    pub(crate) fn new(incidents: &Arc<Incidents>) -> Self {
+        Self {
+            state: Arc::default(),
+            queue: DropQueue::new(Arc::clone(incidents)),
+            incidents: Arc::clone(incidents),
+        }
+    }
+
+    pub(crate) fn add(&self, object: DroppedObject) {
+        let mut state = self.state.lock();
+        state.drops.push(object);
         state.first_added_at.get_or_insert_with(Instant::now);
 
         if !std::mem::replace(&mut state.has_timer, true) {
@@ -45,7 +61,7 @@ impl DelayedDrops {
     async fn send_when_due(self) {
         loop {
             let age = {
-                let mut state = self.0.lock();
+                let mut state = self.state.lock();
                 match state.first_added_at {
                     Some(added_at) if !state.awaits_report => added_at.elapsed(),
                     _ => {
@@ -63,60 +79,53 @@ impl DelayedDrops {
 
     /// Keeps the drops so far until [`Self::send`], because the test has returned.
     pub(crate) fn keep_for_report(&self) {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         state.awaits_report = !state.drops.is_empty();
     }
 
     /// Whether [`Self::keep_for_report`] has kept drops that are not sent yet.
     pub(crate) fn awaits_report(&self) -> bool {
-        self.0.lock().awaits_report
+        self.state.lock().awaits_report
+    }
+
+    /// Whether [`Self::send_unless_kept`] would send a drop.
+    pub(crate) fn has_unsent(&self) -> bool {
+        let state = self.state.lock();
+        !state.awaits_report && !state.drops.is_empty()
     }
 
     /// Sends the drops, unless the test has returned. Its other threads may still make calls then.
     pub(crate) fn send_unless_kept(&self) {
-        let mut state = self.0.lock();
-        if !state.awaits_report {
-            state.send();
+        let mut state = self.state.lock();
+        if state.awaits_report {
+            return;
         }
+
+        // A discarded handle does harm only now that the test goes on without its object.
+        for object in &state.drops {
+            if object.usage == ObjectUsage::Discarded {
+                self.incidents
+                    .raise_warning(object.warning(ObjectProblem::Discarded));
+            }
+        }
+        state.move_to(&self.queue);
     }
 
-    /// Sends the drops in any case.
+    /// Sends the drops in any case, because the test is over.
     pub(crate) fn send(&self) {
-        self.0.lock().send();
+        self.state.lock().move_to(&self.queue);
+        self.queue.hurry();
     }
 }
 
 impl DelayState {
     /// The caller holds the lock meanwhile, so the call of another thread cannot overtake the
     /// drops.
-    fn send(&mut self) {
+    fn move_to(&mut self, queue: &DropQueue) {
         self.first_added_at = None;
         self.awaits_report = false;
-        for object_drop in self.drops.drain(..) {
-            object_drop();
+        for object in self.drops.drain(..) {
+            queue.add_drop(object);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::mpsc;
-
-    use super::*;
-
-    #[test]
-    fn only_the_report_ends_the_wait_for_it() {
-        let (dropped, was_dropped) = mpsc::channel();
-        let drops = DelayedDrops::default();
-        // Without `add`, no timer can send the drop before it is kept.
-        let object_drop = Box::new(move || dropped.send(()).unwrap());
-        drops.0.lock().drops.push(object_drop);
-
-        drops.keep_for_report();
-        drops.send_unless_kept();
-        assert!(was_dropped.try_recv().is_err());
-
-        drops.send();
-        assert!(was_dropped.try_recv().is_ok());
     }
 }

@@ -208,6 +208,7 @@ impl Scope {
     ) {
         for scope in scopes {
             scope.send_delayed_drops();
+            run_until_deadline(too_late, scope.0.delayed_drops.queue.finish()).await;
         }
         Self::record_stop(scopes, survivors, too_late).await;
         Self::let_peers_settle(scopes, survivors, too_late).await;

@@ -153,7 +153,7 @@ fn undeliverable_messages_are_noted_on_the_console() {
     assert_noted(&["mailbox `nobody-either`"]);
     assert_noted(&["mailbox `large`", "8192"]);
     assert_noted(&["mailbox `larger`", "8192"]);
-    assert_noted(&["cast to", "not_remote", "#[remote]"]);
+    assert_noted(&["cast to", "captures a variable"]);
     assert_noted(&["mailbox `late`", "down"]);
     assert_noted(&["cast to", "sum", "down"]);
     assert_noted(&["mailbox `inbox`"]);
