@@ -12,9 +12,10 @@ use peer_node::diag::error::{DetailedKind, Error};
 use serde::Serialize;
 
 use super::answer_log::AnswerLog;
-use super::eventually;
+use super::{eventually, selection};
 use crate::calls::call_all::CallAll;
 use crate::control::peer::Peer;
+use crate::verdicts::call_warning::CallWarning;
 use crate::verdicts::lost_error::one_line;
 
 /// A call of `agree`.
@@ -23,6 +24,8 @@ pub(super) struct Agreement {
     pub(super) limit: Duration,
     /// Whether an error of this kind means "not yet". Any other error of a call ends the wait.
     pub(super) is_transient: fn(&DetailedKind) -> bool,
+    /// Whether the function has only one possible answer.
+    pub(super) asks_nothing: bool,
     pub(super) caller: &'static Location<'static>,
 }
 
@@ -36,6 +39,7 @@ impl Agreement {
             ref peers,
             limit,
             is_transient,
+            asks_nothing,
             caller,
         } = self;
         if peers.is_empty() {
@@ -71,7 +75,12 @@ impl Agreement {
         let outcome = eventually::poll_until_success("agree", limit, check, caller).await;
         let log = log.lock();
         match outcome {
-            Ok((Ok(answer),)) => Ok(answer),
+            Ok((Ok(answer),)) => {
+                if asks_nothing {
+                    selection::warn(CallWarning::AsksNothing { location: caller });
+                }
+                Ok(answer)
+            }
             Ok((Err(error),)) => Err(error.note(&format!("`agree` at {caller} ended when {log}"))),
             Err(timeout) if log.is_waiting() => Err(timeout.note(&format!("at the end, {log}"))),
             Err(timeout) => Err(timeout),

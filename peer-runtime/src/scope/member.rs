@@ -98,7 +98,8 @@ impl Member {
         Ok(NamedPorts(ports))
     }
 
-    /// Returns this node's index in [`Nodes`](crate::Nodes), or among the peers of `hold_all`.
+    /// Returns this node's index in [`Nodes`](crate::Nodes), or in the slice on which `hold_all` or
+    /// [`hold_some`](crate::PeerSlice::hold_some) is called.
     pub fn rank(&self) -> usize {
         self.rank
     }

@@ -22,7 +22,6 @@ use crate::calls::send::SharedArguments;
 use crate::control::peer::Peer;
 use crate::control::remote::{Remote, refuse_captures};
 use crate::link::call_name::{CallName, ClosureSource};
-use crate::verdicts::call_warning::CallWarning;
 
 /// Calls several peers together: the [`Nodes`](crate::Nodes) of a test, or any slice, array or
 /// `Vec` of peers. The prelude imports this trait.
@@ -202,10 +201,6 @@ pub trait PeerSlice: sealed::Peers {
     {
         let peers = self.to_peers();
         selection::warn_if_empty("agree", &peers);
-        if F::RETURNS_NOTHING {
-            let location = Location::caller();
-            selection::warn(CallWarning::AsksNothing { location });
-        }
 
         let agreement = Agreement {
             peers,
@@ -218,6 +213,7 @@ pub trait PeerSlice: sealed::Peers {
                         | DetailedKind::NoProcess(_)
                 )
             },
+            asks_nothing: F::RETURNS_NOTHING,
             caller: Location::caller(),
         };
         let callee = Callee::of(function);

@@ -111,6 +111,7 @@ pub trait RemoteSlice<T: 'static>: sealed::Handles<T> {
             peers: handles.iter().map(Remote::peer).collect(),
             limit,
             is_transient: |kind| *kind == DetailedKind::Returned,
+            asks_nothing: false,
             caller: Location::caller(),
         };
         agreement.wait(move |_| call_each(&handles, &closure).into_call_all())

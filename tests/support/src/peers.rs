@@ -146,8 +146,10 @@ pub async fn last_words(peer: &Peer) -> String {
     let error = peer
         .apply::<(), _>("no_such_module", "no_such_function", ())
         .await
-        .unwrap_err()
-        .to_string();
+        .unwrap_err();
+    assert!(error.is_undef() || error.is_noconnection(), "{error}");
+
+    let error = error.to_string();
     let lines = error.lines().filter_map(|line| line.strip_prefix("    | "));
     // `PEER_BOOT_DEBUG` adds such lines.
     lines

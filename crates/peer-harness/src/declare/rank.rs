@@ -22,9 +22,9 @@ use serde::Serialize;
 ///
 /// In the body, [`mailbox`](peer_runtime::mailbox) and [`priv_dir`](peer_runtime::priv_dir) refer
 /// to the node's own mailboxes and directory, and peers that the body starts are stopped together
-/// with the node. The test's `flavor` and `worker_threads` arguments configure the runtime in each
-/// node. The timetrap also ends a body that blocks its runtime. Hooks around the test run in the
-/// test's own process.
+/// with the node. To share a file, let one rank [`send`](Self::send) its path to the others. The
+/// test's `flavor` and `worker_threads` arguments configure the runtime in each node. The timetrap
+/// also ends a body that blocks its runtime. Hooks around the test run in the test's own process.
 ///
 /// ```test_harness
 /// use peer::prelude::*;
