@@ -71,7 +71,7 @@ pub struct RemoteFunctionPaths {
     pub remote: Vec<String>,
     /// The calls that have not returned.
     pub in_flight: Vec<UnfinishedCall>,
-    /// The closures and generic functions that may be running.
+    /// The closures and plain functions that may be running.
     pub closures: Vec<SentClosure>,
 }
 
@@ -100,7 +100,7 @@ impl RemoteFunctionPaths {
     }
 }
 
-/// A closure or a generic function that a node was told to run.
+/// A closure or a function without `#[remote]` that a node was told to run.
 #[derive(Debug)]
 pub struct SentClosure {
     /// The name of the called node.
@@ -114,7 +114,7 @@ pub struct SentClosure {
 }
 
 impl SentClosure {
-    /// The path of the function that contains the closure, or of the generic function.
+    /// The path of the function that contains the closure, or of the function itself.
     fn enclosing_function(&self) -> &str {
         let path = self.type_name.split(['{', '<']).next().unwrap_or_default();
         path.trim_end_matches(':')
