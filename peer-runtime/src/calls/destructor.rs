@@ -43,14 +43,6 @@ pub(super) async fn run(
 /// Makes the drop a call in flight, which reports show, and returns the receiver of its answer.
 fn register(object: &DroppedObject, seq: u64) -> oneshot::Receiver<ReceivedAnswer> {
     let process = &object.process;
-    // A test may not know that it has dropped an object such as a server, which needs no calls.
-    if object.usage != ObjectUsage::Used && !process.lifecycle.is_down() {
-        process.console.note(&format!(
-            "dropping the `{}` that was made at {}, because its last handle is gone",
-            object.type_name, object.held_at
-        ));
-    }
-
     let name = CallName::of_drop(object.id, object.type_name, object.held_at);
     let no_limit = Deadline::at(None);
     process

@@ -101,14 +101,27 @@ impl DelayedDrops {
             return;
         }
 
-        // A discarded handle does harm only now that the test goes on without its object.
         for object in &state.drops {
-            if object.usage == ObjectUsage::Discarded {
-                self.incidents
-                    .raise_warning(object.warning(ObjectProblem::Discarded));
-            }
+            self.point_out_if_unused(object);
         }
         state.move_to(&self.queue);
+    }
+
+    /// A test that goes on may not know that it has dropped an object which needs no calls, such as
+    /// a server.
+    fn point_out_if_unused(&self, object: &DroppedObject) {
+        let is_unused = matches!(object.usage, ObjectUsage::Unused | ObjectUsage::Discarded);
+        if is_unused && !object.process.lifecycle.is_down() {
+            object.process.console.note(&format!(
+                "dropping the `{}` that was made at {}, because its last handle is gone",
+                object.type_name, object.held_at
+            ));
+        }
+
+        if object.usage == ObjectUsage::Discarded {
+            self.incidents
+                .raise_warning(object.warning(ObjectProblem::Discarded));
+        }
     }
 
     /// Sends the drops in any case, because the test is over.
