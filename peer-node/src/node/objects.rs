@@ -55,7 +55,9 @@ pub(super) fn drop_after_calls(id: ObjectId, on_dropped: impl FnOnce() + Send + 
         let slot = SLOTS.with_borrow_mut(|slots| slots.remove(&id));
         tokio::task::spawn_local(async move {
             let object = slot.unwrap_or_default().lock().await.take();
-            lease.while_busy(|| run_destructor(object));
+            // A destructor cannot yield. If it used up tokio's budget for this task in an executor
+            // of its own, it would spin for ever.
+            tokio::task::unconstrained(async { lease.while_busy(|| run_destructor(object)) }).await;
             on_dropped();
         });
     });

@@ -77,6 +77,14 @@ impl<R> Future for BegunCall<R> {
     }
 }
 
+impl<R> Drop for BegunCall<R> {
+    fn drop(&mut self) {
+        if !self.is_awaited {
+            self.call.detach();
+        }
+    }
+}
+
 impl<R> fmt::Debug for BegunCall<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("BegunCall").field(&self.call).finish()

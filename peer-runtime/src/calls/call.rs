@@ -125,6 +125,10 @@ struct UntypedCall {
     overtaken_by: Option<&'static str>,
     /// Who receives the result. The first poll sets this field.
     caller: CallerKind,
+    /// For a call that has had to wait for destructors: whether it still does.
+    is_queued: Option<Arc<AtomicBool>>,
+    /// Whether the test has begun the call, and does not want its result.
+    is_detached: bool,
     /// The call's object, which lives at least as long as the call.
     object: Option<(Arc<HeldObject>, ObjectRole)>,
 }
@@ -151,8 +155,6 @@ enum CallState {
     Sent {
         seq: u64,
         answer: oneshot::Receiver<ReceivedAnswer>,
-        /// For a call that has had to wait for destructors: whether it still does.
-        is_queued: Option<Arc<AtomicBool>>,
     },
     Done,
 }
@@ -226,6 +228,14 @@ impl<R> Call<R> {
         let (begun_tx, begun_rx) = oneshot::channel();
         self.call.send_if_unsent(Some(begun_tx));
         Ok(begun_rx)
+    }
+
+    /// Records that the test does not want the result of this sent call.
+    pub(super) fn detach(&mut self) {
+        if let CallState::Sent { seq, .. } = self.call.state {
+            self.call.is_detached = true;
+            self.call.peer.link.calls.detach(seq);
+        }
     }
 
     /// Measures the time limit of a sent call from now.
@@ -331,6 +341,8 @@ impl UntypedCall {
             made: Moment::now(),
             overtaken_by: None,
             caller: CallerKind::Test,
+            is_queued: None,
+            is_detached: false,
             object: None,
         }
     }
@@ -376,7 +388,7 @@ impl UntypedCall {
         self.caller = self.find_caller();
         self.overtaken_by = self.peer.lifecycle.end_attempt_since(self.made);
         self.state = match self.send(seq, frame, begun_tx) {
-            Ok(sent) => sent,
+            Ok(answer) => CallState::Sent { seq, answer },
             Err(error) => CallState::Failed(Some(error)),
         };
     }
@@ -394,11 +406,11 @@ impl UntypedCall {
     }
 
     fn send(
-        &self,
+        &mut self,
         seq: u64,
         frame: Vec<u8>,
         begun_tx: Option<oneshot::Sender<()>>,
-    ) -> Result<CallState, Error> {
+    ) -> Result<oneshot::Receiver<ReceivedAnswer>, Error> {
         if let Err(error) = self.peer.check_running(|| self.operation()) {
             return Err(self.not_running_error(error));
         }
@@ -408,62 +420,66 @@ impl UntypedCall {
         }
 
         discard::count_call();
-        let waits_for_drops = self.peer.owner.send_object_drops();
-        let register_and_write = || {
-            let link = &self.peer.link;
-            let deadline = if waits_for_drops {
-                Deadline::at(None)
-            } else {
-                Deadline::after_unless_debugging(self.timeout)
-            };
-            let answer = link
-                .calls
-                .add(seq, self.name.clone(), self.caller, deadline);
-            if let Some(begun_tx) = begun_tx {
-                link.calls.watch_beginning(seq, begun_tx);
-                link.outbox
-                    .send(&message::to_frame(&ToPeer::NotifyBegin { seq }));
-            }
+        if self.peer.owner.send_object_drops() {
+            self.is_queued = Some(Arc::new(AtomicBool::new(true)));
+        }
 
-            let is_queued = if waits_for_drops {
-                Some(self.write_after_drops(seq, frame))
-            } else {
-                // If the connection is closed, the send fails, and the call is answered with the
-                // reason why the peer went down.
-                link.outbox.send(&frame);
-                buffers::recycle(frame);
-                None
-            };
-            CallState::Sent {
-                seq,
-                answer,
-                is_queued,
-            }
-        };
-
+        let write = || self.register_and_write(seq, frame, begun_tx);
         match &self.object {
-            Some((object, role)) => {
-                object.send_call(*role, || self.operation(), register_and_write)
-            }
-            None => Ok(register_and_write()),
+            Some((object, role)) => object.send_call(*role, || self.operation(), write),
+            None => Ok(write()),
         }
     }
 
-    /// Writes the frame and starts the time limit once the test's dropped objects have ended. The
-    /// returned flag is set until then.
-    fn write_after_drops(&self, seq: u64, frame: Vec<u8>) -> Arc<AtomicBool> {
-        let is_queued = Arc::new(AtomicBool::new(true));
-        let flag = Arc::clone(&is_queued);
-        let peer = Arc::clone(&self.peer);
+    /// Makes this a call in flight. Writes its frame and starts its time limit now, or else once the
+    /// test's dropped objects have ended.
+    fn register_and_write(
+        &self,
+        seq: u64,
+        frame: Vec<u8>,
+        begun_tx: Option<oneshot::Sender<()>>,
+    ) -> oneshot::Receiver<ReceivedAnswer> {
+        let link = &self.peer.link;
         let timeout = self.timeout;
+        let deadline = match self.is_queued {
+            Some(_) => Deadline::at(None),
+            None => Deadline::after_unless_debugging(timeout),
+        };
+        let answer = link
+            .calls
+            .add(seq, self.name.clone(), self.caller, deadline);
 
+        // If the connection is closed, a send fails, and the call is answered with the reason why
+        // the peer went down.
+        if let Some(begun_tx) = begun_tx {
+            link.calls.watch_beginning(seq, begun_tx);
+            link.outbox
+                .send(&message::to_frame(&ToPeer::NotifyBegin { seq }));
+        }
+        let Some(is_queued) = self.is_queued.clone() else {
+            link.outbox.send(&frame);
+            buffers::recycle(frame);
+            return answer;
+        };
+
+        let peer = Arc::clone(&self.peer);
         self.peer.owner.after_object_drops(Box::new(move || {
-            flag.store(false, Ordering::Relaxed);
+            if peer.lifecycle.is_down() {
+                return;
+            }
+            is_queued.store(false, Ordering::SeqCst);
             let deadline = Deadline::after_unless_debugging(timeout);
             peer.link.calls.set_deadline(seq, deadline);
             peer.link.outbox.send(&frame);
         }));
-        is_queued
+        answer
+    }
+
+    /// Whether the frame of the call still waits for destructors.
+    fn is_queued(&self) -> bool {
+        self.is_queued
+            .as_ref()
+            .is_some_and(|flag| flag.load(Ordering::SeqCst))
     }
 
     /// Completes the error for a peer that is not running, which the caller is about to receive.
@@ -556,7 +572,7 @@ impl UntypedCall {
             }
             // The fallback should never be needed, because every pending call is answered before
             // its sender is dropped.
-            CallState::Sent { seq, answer, .. } => {
+            CallState::Sent { seq, answer } => {
                 let received = ready!(Pin::new(answer).poll(cx))
                     .unwrap_or_else(|_| ReceivedAnswer::now(CallAnswer::TimedOut));
                 (*seq, received)
@@ -603,8 +619,11 @@ impl UntypedCall {
             CallAnswer::Down(reason) => {
                 self.peer.observe(Observation::Error);
                 let message = format!("the node went down: {}", self.peer.explain(&reason));
-                let error = self.error(DetailedKind::NoConnection(Some(reason)), message);
-                Err(error.note(SENT_NOTE))
+                let mut error = self.error(DetailedKind::NoConnection(Some(reason)), message);
+
+                let is_unsent = self.is_queued();
+                error.set_unsent(is_unsent);
+                Err(error.note(if is_unsent { NOT_SENT_NOTE } else { SENT_NOTE }))
             }
         }
     }
@@ -685,18 +704,13 @@ impl<R> Future for Call<R> {
 
 impl Drop for UntypedCall {
     fn drop(&mut self) {
-        let (seq, mut answer, is_queued) = match std::mem::replace(&mut self.state, CallState::Done)
-        {
-            CallState::Sent {
-                seq,
-                answer,
-                is_queued,
-            } => (seq, answer, is_queued),
-            CallState::Unsent { .. } => {
+        let (seq, mut answer) = match std::mem::replace(&mut self.state, CallState::Done) {
+            CallState::Sent { seq, answer } => (seq, answer),
+            CallState::Unsent { .. } | CallState::Failed(Some(_)) => {
                 not_run::warn_if_never_polled(&self.peer, &self.name, self.made);
                 return;
             }
-            CallState::Failed(_) | CallState::Done => return,
+            CallState::Failed(None) | CallState::Done => return,
         };
 
         // Close the channel first, so that the I/O thread handles an answer that arrives later.
@@ -709,9 +723,9 @@ impl Drop for UntypedCall {
             // The result was not meant for the test.
             Ok(_) => {}
             Err(_) => {
-                if is_queued.is_some_and(|is_queued| is_queued.load(Ordering::Relaxed)) {
+                if self.is_queued() {
                     self.warn_if_hindered(seq, GivenUp::DroppedBehindDestructor);
-                } else {
+                } else if !self.is_detached {
                     self.warn_if_hindered(seq, GivenUp::Dropped);
                 }
                 self.peer.link.calls.stop_waiting(seq);

@@ -365,25 +365,20 @@ pub(crate) fn complete_call(peer: &Incarnation, seq: u64, answer: CallAnswer) {
         );
     }
 
-    // The answer comes back if the test has stopped waiting for it.
-    let abandoned = call.send_answer(answer);
-    if let Some(abandoned) = &abandoned {
-        lost_errors::record_abandoned_answer(peer, &call.name, abandoned);
+    if let Some(warning) = &call.warning {
+        warning.withdraw();
     }
-
-    if abandoned.is_some_and(|abandoned| has_value(&abandoned.answer)) {
+    let has_succeeded = matches!(&answer, CallAnswer::Reply(result) if !value::is_err(result));
+    if has_succeeded && call.was_given_up() {
         peer.link.late_results.record_late(&call.name);
     } else {
         peer.link.late_results.record_other(&call.name);
     }
-}
 
-/// Whether the function has returned something other than `()` or an error.
-fn has_value(answer: &CallAnswer) -> bool {
-    let CallAnswer::Reply(payload) = answer else {
-        return false;
-    };
-    !value::is_err(payload) && value::encode(&()).is_ok_and(|unit| unit != *payload)
+    // The answer comes back if the test has stopped waiting for it.
+    if let Some(abandoned) = call.send_answer(answer) {
+        lost_errors::record_abandoned_answer(peer, &call.name, &abandoned);
+    }
 }
 
 /// Forwards output to the console. The output may contain a crash notice, which means that the node

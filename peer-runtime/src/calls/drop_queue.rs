@@ -50,6 +50,11 @@ impl DropQueue {
         self.state.lock().is_busy
     }
 
+    /// Whether a step has yet to begin.
+    pub(crate) fn has_waiting_step(&self) -> bool {
+        !self.state.lock().steps.is_empty()
+    }
+
     pub(crate) fn add_drop(&self, object: DroppedObject) {
         self.add(Step::Drop(object));
     }
@@ -101,32 +106,51 @@ impl DropQueue {
     pub(crate) async fn finish(&self) {
         if self.is_busy() {
             self.hurry();
-            wait_for_turn(|work| self.add_work(work)).await;
+            PendingDrops::new(|work| self.add_work(work)).wait().await;
         }
     }
 }
 
-/// Waits for the destructors of the objects that the caller has dropped, before it stops a node.
-/// It does not wait for a call that still uses an object, because the stop may be what ends that.
-pub(crate) async fn finish_drops(owner: &dyn PeerOwner) {
-    if owner.send_object_drops() {
+/// The drops that must finish before the caller ends or pauses a node. Create it on the caller's
+/// thread, which knows its test. Then any thread can wait.
+pub(crate) struct PendingDrops(Option<oneshot::Receiver<()>>);
+
+impl PendingDrops {
+    /// Ends the wait when the work that `enqueue` receives has run.
+    fn new(enqueue: impl FnOnce(AfterDrops)) -> Self {
+        let (turn_tx, turn_rx) = oneshot::channel();
+        enqueue(Box::new(move || drop(turn_tx)));
+        Self(Some(turn_rx))
+    }
+
+    /// The caller's drops. The wait does not include a call that still uses an object, because the
+    /// stop may be what ends that call.
+    pub(crate) fn before_stop(owner: &dyn PeerOwner) -> Self {
+        if !owner.send_object_drops() {
+            return Self(None);
+        }
         owner.hurry_object_drops();
-        wait_for_turn(|work| owner.after_object_drops(work)).await;
+        Self::new(|work| owner.after_object_drops(work))
     }
-}
 
-/// Like [`finish_drops`], before a fault that the test's own code injects. If the nodes have been
-/// told of the drops already, this does not wait, because the fault may aim at a destructor.
-pub(crate) async fn finish_delayed_drops(owner: &dyn PeerOwner) {
-    if owner.has_delayed_drops() && owner.errors_reach_test() {
-        finish_drops(owner).await;
+    /// Like [`Self::before_stop`], if the test's own code injects the fault. There is no wait if
+    /// only a running destructor is left, because the fault may aim at that.
+    pub(crate) fn before_fault(owner: &dyn PeerOwner) -> Self {
+        if owner.has_unsent_drops() && owner.errors_reach_test() {
+            Self::before_stop(owner)
+        } else {
+            Self(None)
+        }
     }
-}
 
-/// Waits until the work that `enqueue` receives has run.
-async fn wait_for_turn(enqueue: impl FnOnce(AfterDrops)) {
-    let (turn_tx, turn_rx) = oneshot::channel::<()>();
-    enqueue(Box::new(move || drop(turn_tx)));
-    // The drop of the sender is the signal.
-    let _ = turn_rx.await;
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
+    pub(crate) async fn wait(self) {
+        if let Some(turn) = self.0 {
+            // The drop of the sender is the signal.
+            let _ = turn.await;
+        }
+    }
 }

@@ -92,38 +92,44 @@ pub(super) fn warn_if_hindered(
     caller: CallerKind,
     given_up: GivenUp,
 ) {
-    if peer.pause.is_paused() {
+    let is_judged = match caller {
+        CallerKind::Test => true,
+        // `eventually` tries again after a time-out, and drops its last attempt when it fails.
+        CallerKind::PolledCondition => given_up != GivenUp::TimedOut,
+        CallerKind::Library => false,
+    };
+    if !is_judged || peer.pause.is_paused() {
         return;
     }
-
-    let calls = &peer.link.calls;
-    let user_of_object = match (caller, given_up) {
-        (CallerKind::Test, GivenUp::TimedOut) => calls.waits_for(seq),
-        // Concurrent calls may be dropped together. And `eventually` drops its last attempt only
-        // when it fails, whereas it tries again after a time-out.
-        (CallerKind::Test | CallerKind::PolledCondition, GivenUp::Dropped) => {
-            calls.waits_for_abandoned(seq)
-        }
-        _ => None,
-    };
-
-    let call = || name.with_location();
-    let warning = if let Some(earlier) = user_of_object {
-        CallWarning::BehindCall {
-            call: call(),
-            earlier: earlier.with_location(),
-        }
-    } else if caller != CallerKind::Test {
-        return;
-    } else if given_up == GivenUp::DroppedBehindDestructor {
-        CallWarning::BehindDestructor { call: call() }
-    } else if let Some(earlier) = peer.link.late_results.rival_of(name) {
-        CallWarning::AfterLateResult {
-            call: call(),
-            earlier: earlier.with_location(),
-        }
-    } else {
+    let Some(hindrance) = find_hindrance(peer, name, seq, given_up) else {
         return;
     };
-    warn(peer, warning);
+
+    let warning = warn(peer, hindrance);
+    // A condition may also drop its own calls, and succeed in a later attempt.
+    if caller == CallerKind::PolledCondition {
+        peer.link.calls.withdraw_on_answer(seq, warning);
+    }
+}
+
+fn find_hindrance(
+    peer: &Incarnation,
+    name: &CallName,
+    seq: u64,
+    given_up: GivenUp,
+) -> Option<CallWarning> {
+    let call = name.with_location();
+    let user_of_object = match given_up {
+        GivenUp::TimedOut => peer.link.calls.waits_for(seq),
+        // Concurrent calls may be dropped together, as at the end of the test.
+        GivenUp::Dropped => peer.link.calls.waits_for_abandoned(seq),
+        GivenUp::DroppedBehindDestructor => return Some(CallWarning::BehindDestructor { call }),
+    };
+    if let Some(earlier) = user_of_object {
+        let earlier = earlier.with_location();
+        return Some(CallWarning::BehindCall { call, earlier });
+    }
+
+    let earlier = peer.link.late_results.rival_of(name)?.with_location();
+    Some(CallWarning::AfterLateResult { call, earlier })
 }

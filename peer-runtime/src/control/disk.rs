@@ -14,7 +14,7 @@ use peer_report::facts::disk::sync_fault::SyncFault;
 
 use super::peer::Peer;
 use super::task::io_thread_ended_error;
-use crate::calls::drop_queue;
+use crate::calls::drop_queue::PendingDrops;
 use crate::faults::disk::{DiskCommand, DiskDevice};
 use crate::state::handle::{PeerHandle, RestartGuard};
 
@@ -331,12 +331,15 @@ impl Disk {
     #[doc(hidden)]
     pub async fn power_off(self, tear: Option<u64>) -> Result<PowerLoss, Error> {
         let current = self.0.current();
-        current.lifecycle.record_end_attempt(POWER_OFF);
-        drop_queue::finish_delayed_drops(&*current.owner).await;
+        current.record_end_attempt(POWER_OFF);
+        let drops = PendingDrops::before_fault(&*current.owner);
 
         // Run on the I/O thread, so that the power loss continues if this future is dropped.
-        let loss = io_thread::run(async move { self.kill_and_roll_back(tear).await }).await;
-        loss.ok_or_else(|| io_thread_ended_error(POWER_OFF))?
+        let loss = io_thread::run(async move {
+            drops.wait().await;
+            self.kill_and_roll_back(tear).await
+        });
+        loss.await.ok_or_else(|| io_thread_ended_error(POWER_OFF))?
     }
 
     /// Kills the peer, and undoes the changes that it has not synced. Fails before the kill if the

@@ -13,10 +13,11 @@ use peer_base::util::timeouts::{self, PAUSE_TIMEOUT};
 use peer_node::diag::error::{DetailedKind, Error};
 use peer_report::facts::disk::loss::PowerLoss;
 use rustix::io::Errno;
+use tokio::sync::oneshot;
 
 use super::peer::Peer;
 use super::task::io_thread_ended_error;
-use crate::calls::drop_queue;
+use crate::calls::drop_queue::PendingDrops;
 use crate::options::Signal;
 use crate::state::address;
 use crate::state::handle::PeerHandle;
@@ -41,14 +42,21 @@ impl Peer {
     pub fn stop(&self) -> Stop {
         let current = self.prepare_to_end();
         Stop(Box::pin(async move {
-            current.lifecycle.record_end_attempt("stop");
-            drop_queue::finish_drops(&*current.owner).await;
-            // The verdict must know of this request, even if it comes too late.
-            current.observe(Observation::EndAttempt);
-            let stopped = current
-                .lifecycle
-                .request_stop(LifecycleRequest::Stop(Reason::Stopped))
-                .map_err(|status| no_process_error(&current, "stop", status))?;
+            current.record_end_attempt("stop");
+            let drops = PendingDrops::before_stop(&*current.owner);
+            let stopped = if drops.is_empty() {
+                request_stop(&current)?
+            } else {
+                // Wait on the I/O thread, so that the stop follows even if this future is dropped.
+                let current = Arc::clone(&current);
+                let request = io_thread::run(async move {
+                    drops.wait().await;
+                    request_stop(&current)
+                });
+                request
+                    .await
+                    .ok_or_else(|| io_thread_ended_error("stop"))??
+            };
             if stopped.await.is_ok() {
                 return Ok(());
             }
@@ -121,14 +129,15 @@ impl Peer {
     pub fn kill(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
         let current = self.prepare_to_end();
         async move {
-            current.lifecycle.record_end_attempt("kill");
-            drop_queue::finish_delayed_drops(&*current.owner).await;
+            current.record_end_attempt("kill");
             current.observe(Observation::EndAttempt);
             check_not_down(&current, "kill")?;
+            let drops = PendingDrops::before_fault(&*current.owner);
 
             // Run on the I/O thread, because the caller may be a thread-local destructor, in which
             // waiting with tokio panics.
             let killed = io_thread::run(async move {
+                drops.wait().await;
                 let is_killed = current.kill("kill").await;
                 if is_killed {
                     Ok(())
@@ -219,8 +228,7 @@ impl Peer {
         );
         let current = if ends_process {
             let current = self.prepare_to_end();
-            current.lifecycle.record_end_attempt("signal");
-            peer_node::block_on(drop_queue::finish_delayed_drops(&*current.owner));
+            current.record_end_attempt("signal");
             current
         } else {
             self.current()
@@ -298,6 +306,15 @@ impl Peer {
     }
 }
 
+/// Asks the control task to stop the peer. The receiver learns when that has succeeded.
+fn request_stop(peer: &Incarnation) -> Result<oneshot::Receiver<()>, Error> {
+    // The verdict must know of this request, even if it comes too late.
+    peer.observe(Observation::EndAttempt);
+    peer.lifecycle
+        .request_stop(LifecycleRequest::Stop(Reason::Stopped))
+        .map_err(|status| no_process_error(peer, "stop", status))
+}
+
 /// Builds the error that `operation` returns when the peer is down or stopping.
 fn no_process_error(peer: &Incarnation, operation: &str, status: LifecycleStatus) -> Error {
     if let PeerState::Down(reason) = status.state {
@@ -364,14 +381,18 @@ impl PauseChange {
 }
 
 async fn set_paused(current: Arc<Incarnation>, change: PauseChange) -> Result<(), Error> {
-    if change == PauseChange::Pause {
-        drop_queue::finish_delayed_drops(&*current.owner).await;
-    }
+    let is_pause = change == PauseChange::Pause;
+    let drops = is_pause.then(|| PendingDrops::before_fault(&*current.owner));
 
     // Run on the I/O thread. That thread provides the timers, and continues the operation even if
     // this future is dropped.
-    io_thread::run(async move { apply_pause_change(&current, change).await })
-        .await
+    let task = io_thread::run(async move {
+        if let Some(drops) = drops {
+            drops.wait().await;
+        }
+        apply_pause_change(&current, change).await
+    });
+    task.await
         .ok_or_else(|| io_thread_ended_error(change.operation()))?
 }
 

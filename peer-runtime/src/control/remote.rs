@@ -73,9 +73,10 @@ pub(crate) use refuse_captures;
 /// # The end of an object
 /// Clones refer to the same object. When the last one is dropped, the node drops the object, once
 /// its pending calls have ended. Objects end one after the other, in the order in which the test
-/// drops them. The test's next call or cast to any node waits for that, and so do a stop, a restart,
-/// a kill, a pause and the end of the test. Other code goes on meanwhile, so await
-/// [`release`](Self::release) before the test itself binds the object's port or takes its lock.
+/// drops them. The test's next call or cast to any node waits for that, and so do a stop, a restart
+/// and the end of the test. A kill, a power loss and a pause wait, too, unless the last destructor
+/// is already running. Other code goes on meanwhile, so await [`release`](Self::release) before the
+/// test itself binds the object's port, takes its lock or sends a signal.
 ///
 /// Each object gets 5 s. A destructor that needs longer is a [warning](crate::Warning::Object), and
 /// so is [its panic](crate::Warning::Panic). Nothing waits for an object in a paused node; the

@@ -10,7 +10,7 @@ use peer_node::diag::error::{DetailedKind, Error};
 use super::peer::Peer;
 use super::task::{StartKind, io_thread_ended_error};
 use super::{resolve, spawn};
-use crate::calls::drop_queue;
+use crate::calls::drop_queue::PendingDrops;
 use crate::options::StartOptions;
 use crate::state::handle::{LaunchSpec, RestartGuard};
 use crate::state::machine::LifecycleRequest;
@@ -124,8 +124,8 @@ pub async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> 
     };
     let handle = Arc::clone(&peer.handle);
     let old = peer.current();
-    old.lifecycle.record_end_attempt(RESTART);
-    drop_queue::finish_drops(&*old.owner).await;
+    old.record_end_attempt(RESTART);
+    let drops = PendingDrops::before_stop(&*old.owner);
 
     let new_spec = match options {
         // This must not run on the I/O thread, because `post_process_args` is user code.
@@ -138,6 +138,7 @@ pub async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> 
 
     // Run on the I/O thread, so that the restart continues if this future is dropped.
     let task = io_thread::run(async move {
+        drops.wait().await;
         let result = replace_process(&peer, new_spec).await;
         drop(restart_guard);
         result

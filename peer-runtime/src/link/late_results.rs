@@ -1,4 +1,4 @@
-//! Remembers the calls of a node that have returned a value after the test had given them up.
+//! Remembers the calls of a node that have succeeded after the test had given them up.
 //!
 //! Such a call may have taken a message, for which the test's next call then waits in vain. In one
 //! process, the time-out would have cancelled the first wait. Any result that the test receives in

@@ -21,6 +21,7 @@ use peer_node::protocol::wire::message::CallRefusal;
 use tokio::sync::{Notify, oneshot};
 
 pub use super::call_name::CallName;
+use crate::verdicts::pending_warning::PendingWarning;
 
 /// Limits how many calls the timeline of a failed test shows. A call is recorded only if it starts
 /// at least this long after the previous recorded call.
@@ -201,6 +202,10 @@ pub(crate) struct PendingCall {
     caller: Option<WaitingCaller>,
     /// When the call lost its caller.
     given_up_at: Option<Instant>,
+    /// Whether the test has begun the call, and has never waited for its result.
+    is_detached: bool,
+    /// A warning that the answer of the node withdraws.
+    pub(crate) warning: Option<PendingWarning>,
 }
 
 struct WaitingCaller {
@@ -219,6 +224,11 @@ impl PendingCall {
     fn waits_for<'a>(&self, object_users: &BTreeMap<ObjectId, &'a Self>) -> Option<&'a Self> {
         let user = *object_users.get(&self.name.object?)?;
         (!std::ptr::eq(user, self)).then_some(user)
+    }
+
+    /// Whether the test's code has waited for the result, and has given up.
+    pub(crate) fn was_given_up(&self) -> bool {
+        self.caller.is_none() && self.made_by != CallerKind::Library && !self.is_detached
     }
 
     /// Takes the caller, which no longer waits for the answer.
@@ -333,7 +343,7 @@ impl PendingCalls {
         let user = call.waits_for(&table.object_users())?;
 
         let was_abandoned =
-            user.made_by == CallerKind::Test && user.given_up_at? <= call.started_at;
+            user.made_by != CallerKind::Library && user.given_up_at? <= call.started_at;
         was_abandoned.then(|| user.name.clone())
     }
 
@@ -364,6 +374,8 @@ impl PendingCalls {
                 begun_tx: None,
             }),
             given_up_at: None,
+            is_detached: false,
+            warning: None,
         };
         table.pending.insert(seq, call);
 
@@ -437,6 +449,21 @@ impl PendingCalls {
         // Drop the sender after releasing the lock, because the drop may run user code.
         drop(table);
         drop(caller);
+    }
+
+    /// Records that the test does not want the result of the call `seq`.
+    pub(crate) fn detach(&self, seq: u64) {
+        if let Some(call) = self.table.lock().pending.get_mut(&seq) {
+            call.is_detached = true;
+        }
+    }
+
+    /// Withdraws `warning` if the node has answered the call `seq`, or when it does.
+    pub(crate) fn withdraw_on_answer(&self, seq: u64, warning: PendingWarning) {
+        match self.table.lock().pending.get_mut(&seq) {
+            Some(call) => call.warning = Some(warning),
+            None => warning.withdraw(),
+        }
     }
 
     /// Removes the call `seq`, whose answer has arrived. Under the same lock, decides whether the

@@ -115,8 +115,9 @@ impl PeerOwner for Scope {
         self.has_ended()
     }
 
-    fn has_delayed_drops(&self) -> bool {
-        self.calling_scope().0.delayed_drops.has_unsent()
+    fn has_unsent_drops(&self) -> bool {
+        let drops = &self.calling_scope().0.delayed_drops;
+        drops.has_unsent() || drops.queue.has_waiting_step()
     }
 
     fn send_object_drops(&self) -> bool {

@@ -73,6 +73,14 @@ impl Incarnation {
         }
     }
 
+    /// Records that the caller now ends the process with the method `operation`. A fault of the
+    /// nemesis does not count, because the test has not chosen its moment.
+    pub(crate) fn record_end_attempt(&self, operation: &'static str) {
+        if self.owner.errors_reach_test() {
+            self.lifecycle.record_end_attempt(operation);
+        }
+    }
+
     /// Records that a public function has told its caller something about the peer.
     /// `Observation::Error` is recorded only if the peer is down and the error reaches the test. An
     /// observation can excuse a crash, so the scope learns of those that follow an unexpected exit.

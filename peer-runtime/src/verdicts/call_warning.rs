@@ -79,7 +79,7 @@ impl fmt::Display for CallWarning {
             Self::AfterLateResult { call, earlier } => write!(
                 f,
                 "the call to {call} got no result, but the earlier call to {earlier} may have \
-                 taken what it waited for: that returned a value which the test never received; \
+                 taken what it waited for: that call succeeded after the test had given it up; \
                  {TIME_OUT_IN_NODE}"
             ),
             Self::AsksNobody { method, location } => write!(
@@ -124,8 +124,9 @@ impl fmt::Display for ObjectWarning {
         match &self.problem {
             ObjectProblem::Discarded => write!(
                 f,
-                "{object} was dropped at once, because the test discarded its handle; keep the \
-                 handles in a variable, as in `let _objects = ..`, or await `release()`"
+                "{object} was dropped at once, and without any call; keep the handles for as long \
+                 as the test needs the objects, as in `let _objects = ..`, or await `release()` to \
+                 end them on purpose"
             ),
             ObjectProblem::DestructorHangs { node, place } => {
                 write!(

@@ -67,8 +67,8 @@ pub trait PeerOwner: PeerEventSink + BarrierGate {
 
     fn has_ended(&self) -> bool;
 
-    /// Whether the caller has dropped objects, and their nodes have not been told yet.
-    fn has_delayed_drops(&self) -> bool;
+    /// Whether a drop of the caller, or a call behind one, has not been sent to its node yet.
+    fn has_unsent_drops(&self) -> bool;
 
     /// Ends the delay of the caller's drops, because its test goes on. Returns whether some work
     /// must wait for drops, and so needs [`after_object_drops`](Self::after_object_drops).

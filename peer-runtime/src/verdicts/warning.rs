@@ -150,7 +150,7 @@ pub enum Warning {
     /// - A call timed out before it had begun, because another call was using its object. Or the
     ///   test dropped a call that was waiting behind an abandoned one, or for a destructor.
     /// - A call got no result, just after an abandoned call of the same object or function had
-    ///   returned a value. That call may have taken the awaited event.
+    ///   succeeded. That call may have taken the awaited event.
     /// - A method such as `call_all` or `agree` was given no node or object, or the function of
     ///   `agree` returns nothing.
     ///

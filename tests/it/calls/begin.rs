@@ -157,3 +157,19 @@ async fn a_call_that_cannot_begin_fails(nodes: Nodes) -> peer::Result {
     assert!(error.is_noconnection() && error.is_unsent(), "{error}");
     Ok(())
 }
+
+#[peer_test(nodes = 1, strict)]
+async fn begun_calls_whose_results_nobody_wants_are_ordinary(nodes: Nodes) -> peer::Result {
+    let total = nodes[0].hold(0_u32, async |n| Ok(n)).await?;
+    let add_next = async |total: &mut u32, ()| {
+        *total += mailbox::<u32>("next").recv_within(DEADLINE).await?;
+        peer::ok(*total)
+    };
+
+    for n in 1..=3_u32 {
+        total.with((), add_next).begin().await?;
+        nodes[0].send("next", n);
+    }
+    assert_eq!(total.with((), async |total, ()| *total).await?, 6);
+    Ok(())
+}

@@ -109,6 +109,7 @@ fn a_call_that_is_given_up_before_its_turn_warns() {
     assert_warns("times_out_behind_an_abandoned_call", &parts);
     assert_warns("is_dropped_behind_an_abandoned_call", &parts);
     assert_warns("agrees_behind_an_abandoned_call", &parts);
+    assert_warns("agrees_behind_a_failed_agreement", &["had not begun"]);
     assert_warns(
         "is_dropped_behind_a_destructor",
         &["had not begun", "destructor"],
@@ -119,6 +120,7 @@ fn a_call_that_is_given_up_before_its_turn_warns() {
 fn a_wait_whose_event_an_abandoned_call_has_taken_warns() {
     assert_warns("swallows_a_datagram", &["may have taken"]);
     assert_warns("swallows_a_message", &["may have taken"]);
+    assert_warns("an_agreement_swallows_a_message", &["may have taken"]);
 }
 
 #[peer_test(nodes = 1, strict)]
@@ -146,6 +148,28 @@ async fn time_outs_that_the_system_causes_are_ordinary(nodes: Nodes) -> peer::Re
         let read = count.with((), async |count, ()| *count);
         assert!(read.timeout(SHORT).await.unwrap_err().is_timeout());
     }
+    Ok(())
+}
+
+#[peer_test(nodes = 1, strict)]
+async fn a_condition_may_give_up_calls_until_one_succeeds(nodes: Nodes) -> peer::Result {
+    let is_open = nodes[0].hold(false, async |is_open| Ok(is_open)).await?;
+    let pass = async |is_open: &mut bool, ()| {
+        if !*is_open {
+            *is_open = mailbox("open").recv_within(DEADLINE).await?;
+        }
+        peer::ok(true)
+    };
+
+    let mut attempts = 0;
+    let attempt = || {
+        attempts += 1;
+        if attempts == 3 {
+            nodes[0].send("open", true);
+        }
+        tokio::time::timeout(SHORT, is_open.with((), pass))
+    };
+    assert!(eventually(DEADLINE, attempt).await??);
     Ok(())
 }
 

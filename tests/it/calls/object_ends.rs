@@ -3,6 +3,8 @@
 use std::future::pending;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
+use std::pin::Pin;
+use std::task::{Context, Waker};
 
 use peer::Remote;
 use peer::prelude::*;
@@ -19,7 +21,9 @@ struct Mortal {
 
 impl Drop for Mortal {
     fn drop(&mut self) {
-        std::thread::park_timeout(self.delay);
+        let (_sender, never) = std::sync::mpsc::channel::<()>();
+        never.recv_timeout(self.delay).unwrap_err();
+
         let ended = format!("{}{}", read_log(self.log.clone()), self.name);
         std::fs::write(&self.log, ended).unwrap();
     }
@@ -91,6 +95,84 @@ async fn a_kill_ends_only_the_objects_that_the_test_still_holds(nodes: Nodes) ->
     drop(mortal(&nodes[0], 'a', SHORT).await?);
     nodes[0].kill().await?;
     assert_eq!(read_log(log_path()), "a");
+    Ok(())
+}
+
+#[peer_test(nodes = 2, strict)]
+async fn a_kill_and_a_stop_follow_the_drop_even_if_nobody_waits(nodes: Nodes) -> peer::Result {
+    drop(mortal(&nodes[0], 'a', SHORT).await?);
+    nodes[1].cast(|| (), ());
+    drop(sent(Box::pin(nodes[0].kill())));
+    assert_eq!(nodes[0].gone().await, Reason::Killed(9));
+
+    drop(mortal(&nodes[1], 'b', SHORT).await?);
+    drop(sent(nodes[1].stop()));
+    assert_eq!(nodes[1].gone().await, Reason::Stopped);
+    assert_eq!(read_log(log_path()), "ab");
+    Ok(())
+}
+
+/// Announces its destructor, which never returns.
+struct Endless(peer::Address<()>);
+
+impl Drop for Endless {
+    fn drop(&mut self) {
+        self.0.send(());
+        loop {
+            std::thread::park();
+        }
+    }
+}
+
+#[peer_test(nodes = 1, strict)]
+async fn a_kill_can_interrupt_a_running_destructor(nodes: Nodes) -> peer::Result {
+    let ending = mailbox("ending");
+    drop(
+        nodes[0]
+            .hold(ending.address(), async |to| Ok(Endless(to)))
+            .await?,
+    );
+    ending.recv_within(DEADLINE).await?;
+    Ok(nodes[0].kill().await?)
+}
+
+#[peer_test(nodes = 2, strict)]
+async fn a_call_behind_a_destructor_is_not_sent_yet(nodes: Nodes) -> peer::Result {
+    let ending = mailbox("ending");
+    drop(
+        nodes[0]
+            .hold(ending.address(), async |to| Ok(Endless(to)))
+            .await?,
+    );
+    let call = sent(nodes[1].call(|| (), ()));
+
+    nodes[1].signal(Signal::Kill)?;
+    assert!(call.await.unwrap_err().is_unsent());
+    Ok(nodes[0].signal(Signal::Kill)?)
+}
+
+#[peer_test(nodes = 1, strict)]
+async fn a_destructor_is_not_limited_by_the_budget_of_its_task(nodes: Nodes) -> peer::Result {
+    /// Counts how many of its channels are ready, as an executor other than tokio's would see them.
+    struct Polls(peer::Address<usize>);
+    impl Drop for Polls {
+        fn drop(&mut self) {
+            let is_ready = |_: &u32| {
+                let (_, mut receiver) = tokio::sync::oneshot::channel::<()>();
+                let mut context = Context::from_waker(Waker::noop());
+                Pin::new(&mut receiver).poll(&mut context).is_ready()
+            };
+            self.0.send((0..1000).filter(is_ready).count());
+        }
+    }
+
+    let counts = mailbox("counts");
+    drop(
+        nodes[0]
+            .hold(counts.address(), async |to| Ok(Polls(to)))
+            .await?,
+    );
+    assert_eq!(counts.recv_within(DEADLINE).await?, 1000);
     Ok(())
 }
 
