@@ -10,6 +10,7 @@ pub mod cargo;
 pub mod console;
 pub mod hello;
 pub mod http;
+pub mod locks;
 pub mod logs;
 pub mod messages;
 pub mod payloads;
@@ -27,6 +28,7 @@ pub use cargo::cargo;
 pub use console::console;
 pub use hello::hello;
 pub use http::http;
+pub use locks::locks;
 pub use logs::logs;
 pub use messages::messages;
 pub use payloads::payloads;
@@ -47,6 +49,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("frames", frames),
     ("hello", hello),
     ("http", http),
+    ("locks", locks),
     ("logs", logs),
     ("messages", messages),
     ("payloads", payloads),

@@ -2,6 +2,7 @@
 
 pub mod backtrace;
 pub mod crash_report;
+pub mod file_lock;
 pub mod hang;
 pub mod history_evidence;
 pub mod libraries;

@@ -32,6 +32,7 @@ use peer_runtime::scope;
 use super::declare::{Hook, SharedFunction};
 use super::run::shared::{used_fixtures, wire};
 use super::{exit_handler, report};
+use crate::context::runner;
 use crate::context::settings::RunSettings;
 
 /// Never returns if the arguments make this process a fixture process. Runs before `main`.
@@ -54,6 +55,7 @@ pub(crate) fn serve_if_asked(start: &os::BeforeMain, args: &[OsString]) {
     start.run_later_constructors();
     os::ignore_sigpipe();
 
+    runner::become_fixture_process();
     RunIdentity::inherit(run, whole_invocation);
     panic::record_panics(PanicOutput::Capture(scope::capture_panic));
     // When code fails, first catch up with the output and the exits of its peers.

@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::time::Instant;
 
 use peer_base::diag::crash_report::CrashReport;
+use peer_base::diag::file_lock::{FileLockWait, TestProcesses};
 use peer_base::diag::hang::HangEvidence;
 use peer_base::diag::node_id::NodeId;
 use peer_base::diag::trace::UserTrace;
@@ -21,6 +22,7 @@ impl Stacks {
     /// Returns an empty value without sampling the nodes.
     pub fn sample(
         _: Vec<(NodeId, Option<u32>)>,
+        _: &TestProcesses,
         _: impl Fn(&str) -> Option<ProcessStackCopy>,
     ) -> Self {
         Self
@@ -70,6 +72,11 @@ impl Stacks {
     pub fn running(&self, _: &RemoteFunctionPaths) -> Vec<(String, String, UserTrace)> {
         Vec::new()
     }
+}
+
+/// Returns no waits, because this build cannot read the system calls of threads.
+pub fn file_lock_waits(_: &TestProcesses) -> Vec<FileLockWait> {
+    Vec::new()
 }
 
 /// A stand-in for the threads of a process at one moment. No function returns one.

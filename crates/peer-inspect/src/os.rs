@@ -6,6 +6,7 @@
 )]
 
 mod blocked_call;
+mod lock_call;
 mod map;
 mod motion;
 #[cfg_attr(
@@ -22,6 +23,7 @@ mod thread;
 pub(crate) mod tracer;
 
 pub(crate) use blocked_call::blocked_call;
+pub(crate) use lock_call::{LockCall, are_opened_separately, lock_call};
 pub(crate) use map::map_file;
 pub(crate) use motion::{Motion, ThreadCounters};
 pub(crate) use peer_base::os::procfs::{ProcDir, RunState};

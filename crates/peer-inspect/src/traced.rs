@@ -19,6 +19,7 @@ mod blocked;
 mod budget;
 mod code;
 mod crash;
+mod file_locks;
 #[cfg(fuzzing)]
 pub mod garbage;
 mod handler;
@@ -39,6 +40,7 @@ mod unwind;
 
 pub use blocked::BlockedStack;
 pub use crash::{describe_crash, sample_crash};
+pub use file_locks::file_lock_waits;
 pub(crate) use handler::{
     DeliveredSignal, Handler, HandlerSearchResult, StackDepth, find_running_handler,
 };

@@ -9,6 +9,7 @@ pub mod details;
 mod digest;
 mod facts;
 mod failure_text;
+mod file_locks;
 pub(crate) mod findings;
 mod lasting_faults;
 mod nodes;

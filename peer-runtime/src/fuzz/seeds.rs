@@ -29,6 +29,7 @@ pub(super) fn of(target: &str) -> Vec<Vec<u8>> {
         "console" => console(),
         "frames" => frames(),
         "hello" => hello(),
+        "locks" => super::locks::seeds(),
         "logs" => super::logs::seeds(),
         "secrets" => super::secrets::seeds(),
         "http" => super::http::seeds(),

@@ -10,6 +10,7 @@ mod causes;
 mod crash_dumps;
 mod evidence;
 mod facts;
+mod file_locks;
 mod lanes;
 mod logged;
 mod memory;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::diag::file_lock::{AwaitedFileLock, FileLockWait};
 use crate::diag::node_id::NodeId;
 use crate::diag::trace::UserTrace;
 
@@ -28,6 +29,8 @@ pub struct HangEvidence {
     /// The kinds of thread or task that seem to be missing on a node, because the other nodes have
     /// more of them.
     pub missing: Vec<MissingParties>,
+    /// All waits for file locks, including those of processes whose threads were not inspected.
+    pub file_locks: Vec<FileLockWait>,
 }
 
 impl HangEvidence {
@@ -40,6 +43,7 @@ impl HangEvidence {
         self.calls.extend(other.calls);
         self.suspects.extend(other.suspects);
         self.missing.extend(other.missing);
+        self.file_locks.extend(other.file_locks);
     }
 }
 
@@ -69,6 +73,13 @@ pub struct WaitCycle {
     pub age: Option<Duration>,
 }
 
+impl WaitCycle {
+    /// Whether a member waits for a file lock.
+    pub fn has_file_lock(&self) -> bool {
+        self.members.iter().any(|member| member.file_lock.is_some())
+    }
+}
+
 /// An event that could end one of the waits in a cycle. A cycle with such an event is not
 /// necessarily a deadlock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -78,6 +89,8 @@ pub enum CycleEscape {
     /// The wait could be ended by another `select!` branch, another task in a `JoinSet`, or a
     /// permit that no task holds.
     Other,
+    /// A process that holds a file lock could still release it, for example on another thread.
+    FileLockRelease,
 }
 
 /// A request on a TCP connection that a node has not answered.
@@ -171,6 +184,8 @@ pub struct WaitParty {
     pub computed: Option<Duration>,
     /// How the previous party in the chain depends on this party.
     pub link: Option<ChainLink>,
+    /// The file lock for which the party waits.
+    pub file_lock: Option<Box<AwaitedFileLock>>,
 }
 
 /// What a thread or task was observed to do.
@@ -208,6 +223,8 @@ pub enum ChainLink {
 pub enum WaitKind {
     /// A mutex or a read-write lock.
     Lock,
+    /// A lock on a file, or on a part of one.
+    FileLock,
     /// Free capacity in a bounded channel.
     FullChannel,
     /// A permit of a semaphore.
@@ -237,7 +254,10 @@ impl WaitKind {
     /// Returns whether this kind of wait is contention for a resource, which is brief in most
     /// healthy servers.
     pub fn is_contention(self) -> bool {
-        matches!(self, Self::Lock | Self::FullChannel | Self::Permit)
+        matches!(
+            self,
+            Self::Lock | Self::FileLock | Self::FullChannel | Self::Permit
+        )
     }
 }
 
@@ -259,6 +279,13 @@ impl WaitParty {
         if self.is_thread { "thread" } else { "task" }
     }
 
+    /// Returns whether the party waits for a file lock that the process of `node` holds.
+    pub fn waits_for_lock_of(&self, node: &NodeId) -> bool {
+        self.file_lock
+            .as_ref()
+            .is_some_and(|lock| lock.is_held_by(node))
+    }
+
     /// Returns whether both parties are on the same node and have the same trace.
     pub fn has_same_node_and_trace(&self, other: &Self) -> bool {
         self.node == other.node && self.trace == other.trace
@@ -274,6 +301,7 @@ impl PartyActivity {
             Self::LeavesMessages => "leaves messages in its channel",
             Self::Moves => "still runs now and then",
             Self::Waits(Some(WaitKind::Lock)) => "waits for a lock",
+            Self::Waits(Some(WaitKind::FileLock)) => "waits for a file lock",
             Self::Waits(Some(WaitKind::FullChannel)) => "waits to send on a full channel",
             Self::Waits(Some(WaitKind::Permit)) => "waits for a semaphore",
             Self::Waits(Some(WaitKind::Reply)) => "waits for a reply",

@@ -1,12 +1,13 @@
 //! The only module that names paths in `/proc`. proc(5) describes the files.
 //!
-//! It also parses the formats that have several users. This crate is part of users' servers, so a
-//! parser that only one feature needs stays with that feature.
+//! It also parses the formats that have several users or a fuzz target. This crate is part of
+//! users' servers, so any other parser stays with the feature that needs it.
 //!
 //! Invalid UTF-8, which the name of a thread or of a mapped file may contain, is replaced.
 //! Everything here allocates, so a signal handler, or a child before `exec`, must not call it.
 
 mod fields;
+mod locks;
 mod maps;
 mod run_state;
 mod stat;
@@ -19,6 +20,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 pub use fields::ProcFields;
+pub use locks::{ByteRange, LockKind, LockRow};
 pub use maps::{MapsEntry, mappings};
 pub use run_state::RunState;
 pub use stat::ProcStat;
@@ -218,6 +220,12 @@ pub fn pids() -> Vec<u32> {
 /// has no fields.
 pub fn counters(name: &str) -> ProcFields {
     ProcFields(read_text(format!("/proc/{name}").as_ref()).unwrap_or_default())
+}
+
+/// Lists the file locks of the whole machine, and the requests that wait for them.
+pub fn locks() -> Vec<LockRow> {
+    let table = read_text(Path::new("/proc/locks")).unwrap_or_default();
+    table.lines().filter_map(LockRow::parse).collect()
 }
 
 /// Reads the table of System V shared memory. A process outside this pid namespace has the pid 0

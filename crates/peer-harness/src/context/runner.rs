@@ -1,10 +1,22 @@
 //! What a test process knows about its runner.
 
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use peer_base::diag::libraries::libtest;
 use peer_base::util::setting;
 use peer_runtime::os::functions::has_constant;
+
+static IS_FIXTURE_PROCESS: AtomicBool = AtomicBool::new(false);
+
+/// Records that this process runs a shared function or shared hooks, and no test.
+pub(crate) fn become_fixture_process() {
+    IS_FIXTURE_PROCESS.store(true, Ordering::Relaxed);
+}
+
+pub(crate) fn is_fixture_process() -> bool {
+    IS_FIXTURE_PROCESS.load(Ordering::Relaxed)
+}
 
 /// Whether this executable contains libtest. It looks for the names of environment variables that
 /// only libtest reads. Unlike symbols, those strings are present in every profile.

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use peer_base::diag::file_lock::FileLockWait;
 use peer_base::diag::hang::{HangEvidence, WaitChain};
 use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
@@ -28,6 +29,7 @@ use peer_runtime::verdicts::warning::Warning;
 
 use super::node_panics::NodePanic;
 use super::peer_snapshots::{POLLING_FAILURE_WINDOW, PeerSnapshots, missed_barrier};
+use crate::context::runner;
 
 /// The sources of the evidence about one failed attempt.
 pub(super) struct EvidenceCollector<'a> {
@@ -50,6 +52,8 @@ impl EvidenceCollector<'_> {
             !mentions(failure_text, &format!(":{}", request.port))
         });
 
+        self.add_waits_for_test(&mut hang.file_locks);
+
         let barrier = missed_barrier(self.scope, self.problem);
         let symptom = self.classify_symptom(failure_text, barrier.as_ref());
         let exits = self.collect_exits();
@@ -68,6 +72,16 @@ impl EvidenceCollector<'_> {
             facts: NodeFacts::default(),
             test_place: self.peers.test_location.clone(),
         }
+    }
+
+    /// Adds the waits for the file locks that the test held when it failed. The test has dropped
+    /// its files before the peers were inspected.
+    fn add_waits_for_test(&self, waits: &mut Vec<FileLockWait>) {
+        if runner::is_fixture_process() {
+            return;
+        }
+
+        waits.extend(self.scope.waits_for_own_locks(self.failed_at));
     }
 
     /// Describes how the failure appeared to the test. `failure_text` may quote errors from any

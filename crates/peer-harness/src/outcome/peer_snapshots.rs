@@ -11,6 +11,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use peer_base::diag::file_lock::TestProcesses;
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::{Deadline, NODE_QUERY_TIMEOUT};
 use peer_inspect::{InspectionBudget, RemoteFunctionPaths, Stacks, UnfinishedCall, Watch};
@@ -28,6 +29,7 @@ use peer_runtime::snapshot::PeerSnapshot;
 
 use super::kernel_readings::KernelReadings;
 use super::node_panics::NodePanics;
+use crate::context::runner;
 
 /// If a test fails within this time after `eventually` returned an error, the failure is attributed
 /// to that error.
@@ -324,7 +326,14 @@ impl PeerSnapshots {
                 .find(|peer| peer.name() == name)?;
             peer.query_stacks(deadline)
         };
-        Stacks::sample(processes.collect(), query_node)
+        let local_peers = self
+            .all_in_report_order()
+            .filter_map(|peer| Some((peer.id(), peer.local_pid()?)));
+        let lock_users = TestProcesses {
+            peers: local_peers.collect(),
+            runs_test: !runner::is_fixture_process(),
+        };
+        Stacks::sample(processes.collect(), &lock_users, query_node)
     }
 
     /// Asks the nodes at which `await` each of their async remote functions is waiting.

@@ -19,6 +19,9 @@ const TRANSFER_CALLS: [libc::c_long; 8] = [
 /// A system call in which a thread is blocked.
 #[derive(Clone, Copy)]
 pub(crate) struct BlockedCall {
+    pub(super) number: libc::c_long,
+    /// The first three arguments.
+    pub(super) arguments: [u64; 3],
     /// The descriptor that the call reads from or writes to, if any.
     pub(crate) descriptor: Option<u64>,
     pub(crate) stack_pointer: u64,
@@ -36,13 +39,15 @@ pub(crate) fn blocked_call(pid: u32, tid: u32) -> Option<BlockedCall> {
     let mut fields = text.split_whitespace();
     let number = fields.next()?.parse().ok()?;
     let mut words = fields.filter_map(parse_hex);
-    let first_argument = words.next()?;
-    // Skip the other five arguments.
-    let stack_pointer = words.nth(5)?;
+    let arguments = [words.next()?, words.next()?, words.next()?];
+    // Skip the other three arguments.
+    let stack_pointer = words.nth(3)?;
 
     // The kernel ignores the upper half of a descriptor argument.
-    let descriptor = u64::from(first_argument as u32);
+    let descriptor = u64::from(arguments[0] as u32);
     Some(BlockedCall {
+        number,
+        arguments,
         descriptor: TRANSFER_CALLS.contains(&number).then_some(descriptor),
         stack_pointer,
     })

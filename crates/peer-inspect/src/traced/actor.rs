@@ -9,7 +9,10 @@ pub(super) use peer_base::diag::hang::WaitKind;
 use peer_base::diag::hang::{ChainLink, PartyActivity, WaitParty};
 use peer_base::diag::node_id::NodeId;
 use peer_base::diag::stack_frame::StackFrame;
+use peer_base::diag::trace::UserTrace;
 use peer_base::diag::user_frames;
+
+use super::file_locks::BlockedLocker;
 
 /// The number of a node's threads and tasks for each value of [`Actor::spawn_id`]. Running tasks
 /// are counted too.
@@ -25,11 +28,14 @@ pub(super) const NOT_SPAWNED: u64 = 0;
 pub(super) struct Actor {
     pub(super) is_thread: bool,
     /// The user code's stack frames, innermost first. They are preceded by the library function
-    /// that the user code called. Empty for a library future.
+    /// that the user code called. Empty for a library future, and for a thread without user code
+    /// that waits for a file lock.
     pub(super) frames: Arc<[StackFrame]>,
     /// What the actor waits for. A `select!` has several waits. Timers are listed only if there is
     /// no other wait.
     pub(super) waits: Vec<Wait>,
+    /// The details of a wait for a file lock.
+    pub(super) file_lock: Option<Arc<BlockedLocker>>,
     /// The resources that the actor holds, or may hold.
     pub(super) holds: Vec<Holding>,
     /// Whether the wait is wrapped in a timeout that will end it.
@@ -82,6 +88,9 @@ pub(super) enum Resource {
     /// An HTTP/2 request, identified by the address of its [`Holding::Multiplexer`] and its stream
     /// id.
     Stream(u64, u64),
+    /// The file lock that the thread with this id has requested. No actor is its holder, because a
+    /// file lock belongs to a process.
+    FileLock(u32),
 }
 
 /// What is known about a resource that an actor may hold.
@@ -122,6 +131,15 @@ impl Actor {
     /// Returns the word for this actor in a report.
     pub(super) fn kind(&self) -> &'static str {
         if self.is_thread { "thread" } else { "task" }
+    }
+
+    /// Records that the actor is the thread of `locker`.
+    pub(super) fn set_file_lock(&mut self, locker: &BlockedLocker) {
+        self.waits = vec![Wait {
+            kind: WaitKind::FileLock,
+            resource: Some(Resource::FileLock(locker.tid)),
+        }];
+        self.file_lock = Some(Arc::new(locker.clone()));
     }
 
     /// Returns the most informative wait. If there are several waits, this is the first one that
@@ -182,7 +200,9 @@ impl Actor {
     /// Converts the actor to a `WaitParty`, which describes it in a report. Returns `None` for a
     /// library future.
     pub(super) fn to_party(&self, node: &NodeId, link: Option<ChainLink>) -> Option<WaitParty> {
-        let trace = user_frames::extract_trace(&self.frames)?;
+        let locker = self.file_lock.as_ref();
+        let trace = user_frames::extract_trace(&self.frames)
+            .or_else(|| locker.map(|_| UserTrace::default()))?;
         Some(WaitParty {
             node: node.clone(),
             is_thread: self.is_thread,
@@ -190,6 +210,7 @@ impl Actor {
             state: self.state(),
             computed: self.spin_time,
             link,
+            file_lock: locker.map(|locker| Box::new(locker.wait.lock.clone())),
         })
     }
 
@@ -198,6 +219,11 @@ impl Actor {
         self.frames
             .first()
             .is_some_and(|callee| callee.function.contains("block_on"))
+    }
+
+    /// Returns whether the actor is a thread that waits in `block_on`, and is not polling a task.
+    pub(super) fn only_awaits_future(&self) -> bool {
+        self.is_in_block_on() && !self.is_in_runtime
     }
 
     /// Returns the innermost frame of user code.

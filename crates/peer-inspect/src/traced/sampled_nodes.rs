@@ -16,6 +16,7 @@ use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts;
 
 use super::code::names::LineScope;
+use super::file_locks::BlockedLocker;
 use super::hangs::findings::Findings;
 use super::hangs::graph::{ActorId, NodeState};
 use super::hangs::inspect::Inspection;
@@ -43,6 +44,8 @@ pub(super) struct SampledNode {
 #[derive(Default)]
 pub(super) struct SampledNodes {
     pub(super) nodes: Vec<SampledNode>,
+    /// The threads that waited for a file lock just before the samples were taken.
+    lockers: Vec<BlockedLocker>,
     /// The threads of each node, in the order of `nodes`.
     threads: OnceLock<Vec<Vec<Thread>>>,
     results: OnceLock<InspectionResults>,
@@ -70,9 +73,10 @@ struct Analysis<'a> {
 }
 
 impl SampledNodes {
-    pub(super) fn new(nodes: Vec<SampledNode>) -> Self {
+    pub(super) fn new(nodes: Vec<SampledNode>, lockers: Vec<BlockedLocker>) -> Self {
         Self {
             nodes,
+            lockers,
             ..Self::default()
         }
     }
@@ -148,6 +152,8 @@ impl SampledNodes {
 
         analysis.findings.hang.stopped = self.stopped_nodes();
         analysis.findings.hang.missing = find_missing_parties(&nodes);
+        let lock_waits = self.lockers.iter().map(|locker| locker.wait.clone());
+        analysis.findings.hang.file_locks = lock_waits.collect();
         let listings = nodes
             .iter()
             .enumerate()
@@ -174,6 +180,7 @@ impl SampledNodes {
                 node.pid,
                 &node.baseline,
                 threads,
+                &self.lockers,
                 heap_copies,
                 scan_time,
             )
@@ -221,6 +228,7 @@ impl InspectedNode<'_> {
             id: &self.sampled.id,
             actors: &self.inspection.actors,
             sockets: &self.inspection.sockets,
+            has_hidden_work: self.inspection.has_hidden_work,
         }
     }
 
@@ -238,6 +246,7 @@ impl InspectedNode<'_> {
             id: &self.sampled.id,
             actors: earlier_actors.unwrap_or(&self.inspection.actors),
             sockets: past_sockets.unwrap_or(&self.inspection.sockets),
+            has_hidden_work: self.inspection.has_hidden_work,
         }
     }
 

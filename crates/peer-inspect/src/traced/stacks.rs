@@ -4,11 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use peer_base::diag::file_lock::TestProcesses;
 use peer_base::diag::hang::HangEvidence;
 use peer_base::diag::node_id::NodeId;
 use peer_base::diag::trace::UserTrace;
 use peer_base::diag::user_frames;
 
+use super::file_locks;
 use super::module;
 use super::progress::Baseline;
 use super::sample::{self, Sample};
@@ -39,17 +41,21 @@ impl fmt::Debug for Stacks {
 
 impl Stacks {
     /// Samples the processes of these nodes. A node has a pid if it runs on this machine.
+    /// Also reads which of the `processes` wait for a file lock.
     ///
     /// A node cannot be sampled directly if it has no pid, or if the kernel refuses to trace it. In
     /// that case, `ask` is called with the node's name, and should ask the node to copy its own
     /// stacks. The node is left out if `ask` returns `None`.
     pub fn sample(
         nodes: Vec<(NodeId, Option<u32>)>,
+        processes: &TestProcesses,
         ask: impl Fn(&str) -> Option<ProcessStackCopy>,
     ) -> Self {
         let pids: Vec<Option<u32>> = nodes.iter().map(|(_, pid)| *pid).collect();
         let local_pids: Vec<u32> = pids.iter().flatten().copied().collect();
         let unchanged = unanswered::read_unchanged_threads(&local_pids);
+        // The sampling interrupts the waits for file locks for a moment, so they are read first.
+        let lockers = file_locks::find_blocked_lockers(processes);
         let traced_samples = sample::sample_all(&pids);
 
         let mut sampled = Vec::new();
@@ -64,7 +70,7 @@ impl Stacks {
                 });
             }
         }
-        Self(Arc::new(SampledNodes::new(sampled)))
+        Self(Arc::new(SampledNodes::new(sampled, lockers)))
     }
 
     /// Reads the tasks of the nodes, and determines what each task waits for. The nodes must still

@@ -86,6 +86,7 @@ impl Symbolizer {
         if self.scope == LineScope::UserCode && is_idle(&physical_frames) {
             return Thread {
                 tid: thread.tid,
+                stack_pointer: thread.start,
                 physical_frames,
                 ..Thread::default()
             };

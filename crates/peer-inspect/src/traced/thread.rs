@@ -87,6 +87,10 @@ impl Thread {
         self.is_in_own_module(own_code::DESTRUCTOR_RUNNER)
     }
 
+    pub(super) fn runs_user_code(&self) -> bool {
+        self.frames.iter().any(StackFrame::is_user_code)
+    }
+
     /// Converts the thread to an actor. Returns `None` if the thread runs no user code.
     pub(super) fn to_actor(&self) -> Option<Actor> {
         let first_user_index = self.frames.iter().position(StackFrame::is_user_code)?;

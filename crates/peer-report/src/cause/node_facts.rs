@@ -6,6 +6,7 @@
 //! |---|---|
 //! | a node is down or paused | every peer of the test, except a tool |
 //! | nothing listens on a port | a declared port of a running node on this machine |
+//! | a process waits for a file lock | a wait that no listed finding shows |
 //! | the test's last faults | the last three faults that the test has injected |
 //! | what does not follow a clock | a test that has changed a clock |
 //! | a log file | a file that is named like a log, and has changed during the test |
@@ -33,6 +34,7 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use peer_base::diag::file_lock::FileLockWait;
 use peer_base::diag::hang::ServingChild;
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::sort;
@@ -96,6 +98,8 @@ pub struct NodeFacts {
     pub closed_ports: Vec<(NodeId, Port)>,
     /// The notable database sessions. The ranking removes those to which a listed wait chain leads.
     pub sessions: Vec<ServingChild>,
+    /// The waits for file locks. The ranking adds those that no listed finding shows.
+    pub file_locks: Vec<FileLockWait>,
     pub logs: LogFacts,
     pub log_files: Vec<LogFile>,
     /// The newest faults, oldest first.
@@ -130,6 +134,7 @@ impl NodeFacts {
             absent_nodes,
             closed_ports: find_closed_ports(nodes),
             sessions: Vec::new(),
+            file_locks: Vec::new(),
             logs: LogFacts::collect(
                 context.sessions(),
                 context.output,
@@ -159,6 +164,7 @@ impl NodeFacts {
             || !self.absent_nodes.is_empty()
             || !self.closed_ports.is_empty()
             || !self.sessions.is_empty()
+            || !self.file_locks.is_empty()
             || has_clock_escapes
             || has_message_after_set_up
     }

@@ -65,6 +65,7 @@
 
 mod candidates;
 mod duplicates;
+mod file_locks;
 mod paths;
 mod proofs;
 #[cfg(test)]
@@ -265,6 +266,7 @@ impl Ranking<'_> {
     /// Shortens the remaining lists, and adds the facts about the nodes.
     fn into_diagnosis(self) -> Diagnosis {
         let Evidence { symptom, hang, .. } = self.evidence;
+        let leads_with_exit = self.leads_with_exit();
 
         // No wait explains an invalid history.
         let paths = if symptom.is_invalid_history {
@@ -283,6 +285,9 @@ impl Ranking<'_> {
             missing_parties = find_single_missing_kind(&hang.missing).cloned();
         }
 
+        let may_be_hang = is_cause_unknown
+            || !symptom.failed_starts.is_empty()
+            || (symptom.has_timed_out && !leads_with_exit);
         let mut facts = select_facts(self.evidence, self.proofs.first());
         for path in &paths {
             remove_facts_in_path(&mut facts, &path.finding);
@@ -293,6 +298,10 @@ impl Ranking<'_> {
             paths,
             candidates,
         };
+        if may_be_hang {
+            facts.file_locks = file_locks::find_unlisted(&hang.file_locks, &cause);
+        }
+
         let has_findings = cause.main_finding().is_some() || !cause.candidates.is_empty();
         Diagnosis {
             cause: has_findings.then_some(cause),

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use peer_base::diag::file_lock::{AwaitedFileLock, LockProcess};
 use peer_base::diag::hang::{
     ChainEnd, CycleEscape, HangEvidence, PartyActivity, UnansweredRequest, WaitChain, WaitCycle,
     WaitKind, WaitParty,
@@ -37,6 +38,27 @@ pub(crate) fn party(node: &str, line: u32, state: PartyActivity) -> WaitParty {
         state,
         computed: None,
         link: None,
+        file_lock: None,
+    }
+}
+
+/// A lock on the whole of `file`, which the nodes `holders` hold.
+pub(crate) fn file_lock(file: &str, holders: &[&str]) -> AwaitedFileLock {
+    let nodes = holders.iter().copied().map(NodeId::named);
+    AwaitedFileLock {
+        file: file.to_owned(),
+        is_deleted: false,
+        bytes: None,
+        holders: nodes.map(LockProcess::Peer).collect(),
+    }
+}
+
+/// A thread that waits for a lock on the file `db`, which the node `holder` holds.
+pub(crate) fn locker(node: &str, line: u32, holder: &str) -> WaitParty {
+    WaitParty {
+        is_thread: true,
+        file_lock: Some(Box::new(file_lock("db", &[holder]))),
+        ..party(node, line, PartyActivity::Waits(Some(WaitKind::FileLock)))
     }
 }
 

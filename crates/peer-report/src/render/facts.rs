@@ -3,11 +3,12 @@
 
 use std::fmt::Write;
 
+use peer_base::diag::file_lock::FileLockWait;
 use peer_base::diag::hang::ServingChild;
 use peer_base::diag::node_id::NodeId;
 use peer_base::text::sanitize;
 
-use super::waits;
+use super::{file_locks, waits};
 use crate::cause::node_facts::{
     FaultFact, LogFact, LogSource, NodeAddress, NodeFacts, ResourcePressure,
 };
@@ -25,10 +26,13 @@ const MAX_PRESSURES: usize = 3;
 const MAX_CLOCK_ESCAPES: usize = 6;
 /// The maximum number of log files that are named.
 const MAX_LOG_FILES: usize = 5;
+/// The maximum number of waits for file locks that get their own line.
+const MAX_FILE_LOCKS: usize = 5;
 
 /// Renders the facts as lines, the most telling first. Returns no lines if all nodes are healthy.
 pub(super) fn render_facts(facts: &NodeFacts) -> Vec<String> {
-    let mut lines = render_pressures(&facts.pressures);
+    let mut lines = render_file_locks(&facts.file_locks);
+    lines.extend(render_pressures(&facts.pressures));
 
     let (blocked_sessions, other_sessions): (Vec<_>, Vec<_>) =
         facts.sessions.iter().partition(|session| {
@@ -70,6 +74,16 @@ pub(super) fn render_facts(facts: &NodeFacts) -> Vec<String> {
 
     for address in &facts.addresses {
         lines.push(format!("in the failure, {}", describe_address(address)));
+    }
+    lines
+}
+
+fn render_file_locks(waits: &[FileLockWait]) -> Vec<String> {
+    let listed = waits.iter().take(MAX_FILE_LOCKS);
+    let mut lines: Vec<String> = listed.map(file_locks::render_wait).collect();
+    if waits.len() > MAX_FILE_LOCKS {
+        let others = count_with_noun(waits.len() - MAX_FILE_LOCKS, "other wait");
+        lines.push(format!("and {others} for a file lock"));
     }
     lines
 }

@@ -208,7 +208,7 @@ fn render_finding(finding: &Finding, age: EventAge) -> String {
         Finding::Cycle(cycle) => waits::render_cycle(cycle),
         Finding::Chain(chain) => waits::render_chain(chain),
         Finding::Request(request) => render_request(request),
-        Finding::Call(call) => describe_call(call) + &waits::render_steps_after_first(&call.chain),
+        Finding::Call(call) => describe_call(call) + &waits::render_steps_of_call(call),
         Finding::AbsentFromBarrier {
             node,
             barrier,
@@ -307,7 +307,7 @@ fn render_missed_barrier(node: &NodeId, barrier: &str, call: Option<&Call>) -> S
             ": it still runs `{}`, {}{}",
             call.function,
             call.place.with_callers,
-            waits::render_steps_after_first(&call.chain)
+            waits::render_steps_of_call(call)
         );
     }
     text

@@ -19,6 +19,8 @@ use peer_base::diag::hang::{
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::format_tenths;
 
+use super::file_locks;
+use crate::cause::evidence::Call;
 use crate::phrases::join_with_and;
 
 /// The maximum number of cycle members that are shown.
@@ -35,7 +37,7 @@ pub(super) fn render_chain(chain: &WaitChain) -> String {
         first.kind(),
         describe_activity(first),
         first.trace.format_with_callers(),
-        render_steps_after_first(chain)
+        render_steps_from(chain, 1)
     )
 }
 
@@ -44,9 +46,17 @@ pub(super) fn render_steps(chain: &WaitChain) -> String {
     render_steps_from(chain, 0)
 }
 
-/// Like [`render_steps`], for a caller that has already described the first party.
-pub(super) fn render_steps_after_first(chain: &WaitChain) -> String {
-    render_steps_from(chain, 1)
+/// Like [`render_steps`], for the chain of a call whose place has already been described.
+pub(super) fn render_steps_of_call(call: &Call) -> String {
+    let later_steps = render_steps_from(&call.chain, 1);
+    // A function that runs at several places of a node has only one chain.
+    let first_party = call.chain.parties.first();
+    let at_place =
+        first_party.filter(|party| party.trace.location() == call.place.location.as_ref());
+    match at_place.and_then(describe_file_lock) {
+        Some(wait) => format!("\n  it {wait}{later_steps}"),
+        None => later_steps,
+    }
 }
 
 fn render_steps_from(chain: &WaitChain, first_index: usize) -> String {
@@ -114,10 +124,20 @@ fn render_possible_holders(parties: &[WaitParty]) -> String {
 /// Says what a thread or a task was seen to do. For one that computes, it gives the observed time,
 /// because a long computation cannot be told from an endless loop.
 fn describe_activity(party: &WaitParty) -> String {
-    match party.computed {
-        Some(time) => format!("has computed for {}", format_tenths(time)),
-        None => party.state.verb_phrase().to_owned(),
+    let state = party.state.verb_phrase();
+    match (party.computed, describe_file_lock(party)) {
+        (Some(time), _) => format!("has computed for {}", format_tenths(time)),
+        (None, Some(wait)) if party.state == PartyActivity::BlocksRuntime => {
+            format!("{state} while it {wait}")
+        }
+        (None, Some(wait)) => wait,
+        (None, None) => state.to_owned(),
     }
+}
+
+fn describe_file_lock(party: &WaitParty) -> Option<String> {
+    let lock = party.file_lock.as_ref()?;
+    Some(file_locks::describe_wait_of_node(lock, &party.node))
 }
 
 /// Returns the words that precede the party to which `link` leads.
@@ -190,13 +210,17 @@ pub(super) fn render_cycle(cycle: &WaitCycle) -> String {
     }
     if cycle.way_out == Some(CycleEscape::Timer) {
         text.push_str("\n  a time-out in the server would end one of these waits");
+    } else if cycle.way_out == Some(CycleEscape::FileLockRelease) {
+        text.push_str("\n  another thread, a task or the test may still release such a file lock");
     }
     text
 }
 
 /// Says how a member of a cycle waits for the `next` one.
 fn describe_wait_in_cycle(member: &WaitParty, next: &WaitParty) -> String {
-    if next.node != member.node {
+    if member.file_lock.is_some() {
+        describe_activity(member)
+    } else if next.node != member.node {
         format!("waits for {}", next.node)
     } else if member.state == PartyActivity::BlocksRuntime {
         "waits and blocks its async runtime".to_owned()
@@ -236,8 +260,13 @@ fn cycle_title(cycle: &WaitCycle) -> String {
     };
 
     // Use the cautious wording "may have" if the cycle might not be a deadlock. That is the case if
-    // something other than a timer could end the cycle, and the cycle blocks no known request.
-    let is_uncertain = cycle.way_out == Some(CycleEscape::Other) && !cycle.holds_up_request;
+    // something other than a timer could end the cycle, and the cycle blocks no known request,
+    // or if a file lock may still be released.
+    let is_uncertain = match cycle.way_out {
+        None | Some(CycleEscape::Timer) => false,
+        Some(CycleEscape::Other) => !cycle.holds_up_request,
+        Some(CycleEscape::FileLockRelease) => true,
+    };
     let verb = if is_uncertain { "may have" } else { "has" };
     let opening = format!("{} {verb} a deadlock", first_member.node);
 
@@ -251,6 +280,8 @@ fn cycle_title(cycle: &WaitCycle) -> String {
         format!(
             "{opening}: the {parties} that hold the permits of a semaphore wait for one more permit"
         )
+    } else if first_member.file_lock.is_some() {
+        format!("{opening}: it waits for a file lock that it holds itself")
     } else {
         format!("{opening}: a {kind} waits for itself")
     }
@@ -277,6 +308,10 @@ fn name_party_with_node(party: &WaitParty) -> String {
 
 /// Appends a newline, the indented `description` of a party, and where the party is in the code.
 fn push_party_line(text: &mut String, description: &str, party: &WaitParty) {
+    if party.trace.frames.is_empty() {
+        let _ = write!(text, "\n  {description}");
+        return;
+    }
     let trace = party.trace.format_with_callers().replace('\n', "\n  ");
     let _ = write!(text, "\n  {description}, {trace}");
 }

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use peer_base::diag::file_lock::TestProcesses;
 use peer_base::diag::node_id::NodeId;
 use peer_base::diag::reason::Reason;
 use peer_base::diag::stacks::NodeStacks;
@@ -161,7 +162,8 @@ pub(super) async fn record_hung_stop(peer: &Incarnation) {
 fn read_stacks(id: NodeId, pid: u32) -> Option<NodeStacks> {
     // The process is paused, so it cannot be asked for a copy of its own stacks.
     let ask_node = |_name: &str| None;
-    let stacks = Stacks::sample(vec![(id, Some(pid))], ask_node);
+    let no_lock_waiters = TestProcesses::default();
+    let stacks = Stacks::sample(vec![(id, Some(pid))], &no_lock_waiters, ask_node);
 
     let no_functions = RemoteFunctionPaths {
         remote: Vec::new(),

@@ -113,6 +113,7 @@ fn drain_output_and_wait_for_exits(peers: impl Iterator<Item = Arc<Incarnation>>
 pub fn sync_failing_test() {
     if let Some(test) = current::test_scope() {
         sync_with_peers(&test);
+        test.record_waits_for_own_locks();
         // A guard that is dropped right after this then knows that its test is failing.
         test.0.teardown.record_test_failure(Instant::now());
     }

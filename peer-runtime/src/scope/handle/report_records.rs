@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use peer_base::diag::file_lock::{FileLockWait, LockProcess, TestProcesses};
 use peer_base::util::mutex::Mutex;
 use peer_base::util::sort;
 use peer_report::facts::labels::Labels;
@@ -16,6 +17,7 @@ use crate::control::peer::Peer;
 use crate::output::transcript::LogAccess;
 use crate::scope::panics::{OutputCollection, TestPanics};
 use crate::snapshot::PeerSnapshot;
+use crate::state::address;
 use crate::util::bounded_log::BoundedLog;
 use crate::verdicts::fault_band::FaultBand;
 
@@ -24,6 +26,8 @@ const MAX_COMMENT_BYTES: usize = 1 << 20;
 /// The maximum number of fault bands (fault intervals on the timeline) that a test keeps. The
 /// oldest are dropped first.
 const MAX_FAULT_BANDS: usize = 2_000;
+/// A record of the waits for file locks belongs to a failure if it is at most this much older.
+const LOCK_RECORD_WINDOW: Duration = Duration::from_secs(1);
 
 /// A file for the bundle, which is the set of diagnostic files that a failed test leaves.
 #[derive(Clone, Debug)]
@@ -54,6 +58,8 @@ pub(super) struct ReportRecords {
     shared_servers: Mutex<SharedServers>,
     /// The names of the clusters that have begun to start.
     cluster_names: Mutex<Vec<String>>,
+    /// When the test last seemed to fail, and who then waited for a file lock of this process.
+    waits_for_own_locks: Mutex<Option<(Instant, Vec<FileLockWait>)>>,
 }
 
 impl ReportRecords {
@@ -67,6 +73,7 @@ impl ReportRecords {
             test_started_at: Mutex::default(),
             shared_servers: Mutex::default(),
             cluster_names: Mutex::default(),
+            waits_for_own_locks: Mutex::default(),
         }
     }
 }
@@ -97,6 +104,40 @@ impl Scope {
         }
         reserved.push(name.clone());
         name
+    }
+
+    /// Records which peers wait for a file lock of this process. A failing test calls this before
+    /// it drops its files, which ends those waits.
+    pub(in crate::scope) fn record_waits_for_own_locks(&self) {
+        let mut peers = Vec::new();
+        for peer in self
+            .self_and_enclosing()
+            .flat_map(|scope| scope.0.peers.all())
+        {
+            let peer = peer.current();
+            if !peer.lifecycle.is_down()
+                && let Some(pid) = address::local_pid(&peer)
+            {
+                peers.push((peer.identity.id(), pid));
+            }
+        }
+
+        let mut waits = peer_inspect::file_lock_waits(&TestProcesses {
+            peers,
+            runs_test: true,
+        });
+        waits.retain(|wait| wait.lock.holders.contains(&LockProcess::Test));
+        *self.0.records.waits_for_own_locks.lock() = Some((Instant::now(), waits));
+    }
+
+    /// The waits for the file locks of this process that were recorded when the test failed.
+    pub fn waits_for_own_locks(&self, failed_at: Instant) -> Vec<FileLockWait> {
+        match &*self.0.records.waits_for_own_locks.lock() {
+            Some((recorded_at, waits)) if failed_at < *recorded_at + LOCK_RECORD_WINDOW => {
+                waits.clone()
+            }
+            _ => Vec::new(),
+        }
     }
 
     /// Every peer that was started in the scope, in its current state.

@@ -15,6 +15,7 @@
 //! | a `JoinHandle` or a `JoinSet` | the thread or task |
 //! | a TCP connection to another node on this machine | the one with the other end; the one with the listener, if the connection is not accepted |
 //! | a TCP connection to any other process | its addresses, from which a report finds a child process or a shared server |
+//! | a lock on a file | nothing, because no thread is its holder; the waiting party names the processes that hold it |
 //! | a response of hyper, so also of reqwest and tonic | the handler of that request |
 //!
 //! The chain ends at any other wait, and at a value that lies in a collection or behind an `Arc`,

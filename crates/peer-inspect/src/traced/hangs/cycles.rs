@@ -24,12 +24,15 @@
 //!   holders. A cycle counts only if all of them are stuck.
 //! - An actor that is reading from a connection does not owe a reply on it. Otherwise every idle
 //!   connection would be a cycle.
+//!
+//! A file lock has processes as its holders, so the module `lock_holders` decides for it.
 
 use std::collections::{HashMap, HashSet};
 
 use peer_base::diag::hang::CycleEscape;
 
 use super::graph::{ActorId, Target, WaitGraph, Waiter, find_waiter};
+use super::lock_holders::{HolderEvidence, find_stuck_holder};
 use crate::traced::actor::{Actor, Holding, Resource, WaitKind};
 use crate::traced::sockets::Endpoint;
 
@@ -47,10 +50,15 @@ pub(super) fn find_cycles(graph: &WaitGraph<'_>) -> Vec<Cycle> {
 
     // Each pass counts more actors as stuck. The passes share `visited`, so a cycle is found only
     // in the first pass in which all its members are stuck.
-    for escape in [None, Some(CycleEscape::Timer), Some(CycleEscape::Other)] {
+    for escape in [
+        None,
+        Some(CycleEscape::Timer),
+        Some(CycleEscape::Other),
+        Some(CycleEscape::FileLockRelease),
+    ] {
         let stuck = find_stuck_waiters(graph, escape);
         for start in &stuck {
-            if let Some(members) = walk_to_cycle(graph, &stuck, *start, &mut visited)
+            if let Some(members) = walk_to_cycle(graph, &stuck, escape, *start, &mut visited)
                 && !has_idle_connection(graph, &members)
             {
                 cycles.push(Cycle { members, escape });
@@ -66,6 +74,7 @@ pub(super) fn find_cycles(graph: &WaitGraph<'_>) -> Vec<Cycle> {
 fn walk_to_cycle(
     graph: &WaitGraph<'_>,
     stuck: &[Waiter],
+    ignored_escape: Option<CycleEscape>,
     start: Waiter,
     visited: &mut HashSet<ActorId>,
 ) -> Option<Vec<Waiter>> {
@@ -75,8 +84,12 @@ fn walk_to_cycle(
         visited.insert(current.id);
         path.push(current);
 
-        let holder = graph.holders(current.edge.target).first()?;
-        current = find_waiter(stuck, holder.id)?;
+        current = match &graph.actor(current.id).file_lock {
+            Some(locker) => {
+                find_stuck_holder(graph, locker, stuck, required_evidence(ignored_escape))?
+            }
+            None => find_waiter(stuck, graph.holders(current.edge.target).first()?.id)?,
+        };
     }
 
     // The actor that was visited before is on this path, unless an earlier walk has visited it.
@@ -106,7 +119,7 @@ fn has_idle_connection(graph: &WaitGraph<'_>, members: &[Waiter]) -> bool {
 
 /// Returns the actors whose waits can never end, ordered by id. A wait with an escape, such as a
 /// timeout, still counts as endless if that escape is less than or equal to `ignored_escape`. The
-/// order is: no escape, `Timer`, `Other`.
+/// order is: no escape, `Timer`, `Other`, `FileLockRelease`.
 fn find_stuck_waiters(graph: &WaitGraph<'_>, ignored_escape: Option<CycleEscape>) -> Vec<Waiter> {
     let mut stuck = graph.waiters().to_vec();
     stuck.retain(|waiter| {
@@ -114,20 +127,48 @@ fn find_stuck_waiters(graph: &WaitGraph<'_>, ignored_escape: Option<CycleEscape>
         actor.makes_no_progress() && escape_of(actor) <= ignored_escape
     });
 
-    let releasable = find_releasable_targets(graph, &stuck);
-    stuck.retain(|waiter| !releasable.contains(&waiter.edge.target));
-    stuck
+    // An actor that turns out not to be stuck may release the file locks of its process.
+    loop {
+        let releasable = find_releasable_targets(graph, &stuck, required_evidence(ignored_escape));
+        let count_before = stuck.len();
+        stuck.retain(|waiter| !releasable.contains(&waiter.edge.target));
+        if stuck.len() == count_before {
+            return stuck;
+        }
+    }
+}
+
+fn required_evidence(ignored_escape: Option<CycleEscape>) -> HolderEvidence {
+    if ignored_escape == Some(CycleEscape::FileLockRelease) {
+        HolderEvidence::Partial
+    } else {
+        HolderEvidence::Complete
+    }
 }
 
 /// Returns the targets that may become free, given that only the `candidates` can be stuck.
-fn find_releasable_targets(graph: &WaitGraph<'_>, candidates: &[Waiter]) -> HashSet<Target> {
+fn find_releasable_targets(
+    graph: &WaitGraph<'_>,
+    candidates: &[Waiter],
+    required: HolderEvidence,
+) -> HashSet<Target> {
     let mut search = ReleaseSearch {
         candidates,
         pending: Vec::new(),
         dependents: HashMap::new(),
     };
 
-    let awaited: HashSet<Target> = candidates.iter().map(|waiter| waiter.edge.target).collect();
+    let mut awaited = HashSet::new();
+    for waiter in candidates {
+        let Some(locker) = &graph.actor(waiter.id).file_lock else {
+            awaited.insert(waiter.edge.target);
+            continue;
+        };
+        if find_stuck_holder(graph, locker, candidates, required).is_none() {
+            search.pending.push(waiter.edge.target);
+        }
+    }
+
     for target in awaited {
         let holders = graph.holders(target);
         if holders.iter().all(|holder| holder.is_reader) {

@@ -43,6 +43,8 @@ pub(crate) struct NodeState<'a> {
     pub(crate) id: &'a NodeId,
     pub(crate) actors: &'a [Actor],
     pub(crate) sockets: &'a Sockets,
+    /// Whether the node may have threads or tasks that do work, but are not among the `actors`.
+    pub(crate) has_hidden_work: bool,
 }
 
 /// Identifies an actor in the graph.
@@ -434,7 +436,7 @@ impl<'a> WaitGraph<'a> {
                 endpoint: *self.multiplexers.get(&(node, multiplexer))?,
                 stream: Some(stream),
             }),
-            Resource::Memory(_) | Resource::Thread(_) => None,
+            Resource::Memory(_) | Resource::Thread(_) | Resource::FileLock(_) => None,
         }
     }
 }

@@ -55,7 +55,7 @@ impl ThreadReader<'_> {
         }
 
         // Skip a thread in `block_on`, because its future is read separately, as a task.
-        if !only_awaits_future(actor)
+        if !actor.only_awaits_future()
             && let Some(task_reader) = self.task_reader
         {
             actor.holds.extend(task_reader.read_holdings(thread));
@@ -118,11 +118,6 @@ impl ThreadReader<'_> {
     }
 }
 
-/// Returns whether the actor is a thread that waits in `block_on`, and is not polling a task.
-fn only_awaits_future(actor: &Actor) -> bool {
-    actor.is_in_block_on() && !actor.is_in_runtime
-}
-
 /// If the thread has released a lock to wait on a condition variable, returns stack words that
 /// include the address of that lock.
 fn possibly_released_locks<'a>(actor: &Actor, thread: &'a Thread) -> &'a [u64] {
@@ -146,7 +141,7 @@ pub(super) fn guess_holders(actors: &mut [Actor], threads: &[&Thread]) {
 
     for (thread, actor) in threads.iter().zip(actors) {
         // The stack of a thread in `block_on` contains many stale values.
-        if only_awaits_future(actor) {
+        if actor.only_awaits_future() {
             continue;
         }
 

@@ -7,11 +7,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use peer_base::diag::libraries::{UnrecognisedItem, tokio};
+use peer_base::diag::own_code;
 use peer_base::util::timeouts::{self, Deadline};
 
 use super::holders::{self, ThreadReader};
 use super::movement::{self, WatchedProcess, WatchedTask};
 use crate::traced::actor::{Actor, Progress, SpawnCounts};
+use crate::traced::file_locks::BlockedLocker;
 use crate::traced::memory::Memory;
 use crate::traced::module::{self, LineCheck, LoadedExecutable, Module};
 use crate::traced::progress::Baseline;
@@ -27,7 +29,8 @@ const TASKS_PER_DEADLINE_CHECK: usize = 64;
 /// The state of a node's threads, tasks and sockets.
 #[derive(Default)]
 pub(crate) struct Inspection {
-    /// The node's threads, followed by its tasks.
+    /// The node's threads with user code, followed by its tasks, and then by its other threads that
+    /// wait for a file lock.
     pub(crate) actors: Vec<Actor>,
     /// Like `actors`, but with the tasks read from the node's earlier heap copies, if there are
     /// any.
@@ -36,6 +39,8 @@ pub(crate) struct Inspection {
     pub(crate) count_by_kind: SpawnCounts,
     pub(super) threads_without_user_code: usize,
     pub(super) tasks_without_user_code: usize,
+    /// Whether threads or tasks that are no actors may do work, such as releasing a file lock.
+    pub(crate) has_hidden_work: bool,
     /// Notes on which information could not be collected, and why.
     pub(crate) notes: BTreeSet<String>,
     pub(crate) unrecognised: Vec<UnrecognisedItem>,
@@ -64,11 +69,12 @@ impl Inspection {
         pid: Option<u32>,
         baseline: &Baseline,
         threads: &[Thread],
+        lockers: &[BlockedLocker],
         heap_copies: Option<&HeapCopies>,
         budget: Duration,
     ) -> Self {
         let mut inspection = Self::default();
-        let user_threads = inspection.add_threads(threads);
+        let user_threads = inspection.add_threads(threads, lockers);
         let has_user_threads = !user_threads.is_empty();
         let has_runtime = threads.iter().any(runs_nodes_runtime);
 
@@ -107,12 +113,25 @@ impl Inspection {
             holders::guess_holders(earlier_actors, &user_threads);
         }
         holders::guess_holders(&mut inspection.actors, &user_threads);
+
+        inspection.add_library_threads(threads, lockers);
+        let has_unread_futures = if has_runtime {
+            !inspection.is_complete()
+        } else {
+            inspection.actors.iter().any(Actor::only_awaits_future)
+        };
+        if has_unread_futures {
+            inspection.has_hidden_work = true;
+        }
         inspection
     }
 
     /// Returns the result for a node whose inspection has panicked.
     pub(crate) fn failed() -> Self {
-        let mut inspection = Self::default();
+        let mut inspection = Self {
+            has_hidden_work: true,
+            ..Self::default()
+        };
         inspection.note("threads and tasks are missing: `peer` panicked while it read them");
         inspection
     }
@@ -127,11 +146,18 @@ impl Inspection {
     }
 
     /// Adds an actor for each thread that runs user code, and returns those threads.
-    fn add_threads<'a>(&mut self, threads: &'a [Thread]) -> Vec<&'a Thread> {
+    fn add_threads<'a>(
+        &mut self,
+        threads: &'a [Thread],
+        lockers: &[BlockedLocker],
+    ) -> Vec<&'a Thread> {
         let mut user_threads = Vec::new();
         for thread in threads {
             match thread.to_actor() {
-                Some(actor) => {
+                Some(mut actor) => {
+                    if let Some(locker) = find_locker(thread, lockers) {
+                        actor.set_file_lock(locker);
+                    }
                     self.actors.push(actor);
                     user_threads.push(thread);
                 }
@@ -139,6 +165,23 @@ impl Inspection {
             }
         }
         user_threads
+    }
+
+    /// Adds an actor for each thread that waits for a file lock without running user code, as in a
+    /// program in another language. Any other thread of a library counts as hidden work.
+    fn add_library_threads(&mut self, threads: &[Thread], lockers: &[BlockedLocker]) {
+        for thread in threads.iter().filter(|thread| !thread.runs_user_code()) {
+            if let Some(locker) = find_locker(thread, lockers) {
+                let mut actor = Actor {
+                    is_thread: true,
+                    ..Actor::default()
+                };
+                actor.set_file_lock(locker);
+                self.actors.push(actor);
+            } else if !only_serves_others(thread) {
+                self.has_hidden_work = true;
+            }
+        }
     }
 
     /// Adds a note if the executable lacks line tables. The threads must have been added.
@@ -367,6 +410,21 @@ impl Inspection {
         self.notes.extend(new_notes);
         self.earlier_actors = Some(past.actors);
     }
+}
+
+/// Returns the thread's wait for a file lock, if its sampled stack is that of the same call.
+fn find_locker<'a>(thread: &Thread, lockers: &'a [BlockedLocker]) -> Option<&'a BlockedLocker> {
+    lockers.iter().find(|locker| {
+        thread.tid == Some(locker.tid) && thread.stack_pointer == locker.stack_pointer
+    })
+}
+
+/// Returns whether a thread without user code belongs to this library, or to a runtime for which
+/// it runs no blocking function.
+fn only_serves_others(thread: &Thread) -> bool {
+    let is_scheduler = tokio::SCHEDULERS.iter().any(|path| thread.is_in(path));
+    let is_idle_in_pool = thread.is_in(tokio::RUNTIME_MODULE) && !thread.is_in(tokio::TASK_MODULE);
+    is_scheduler || is_idle_in_pool || thread.is_in_own_module(own_code::ANY_MODULE)
 }
 
 /// Returns whether the thread belongs to a tokio runtime, other than that of `peer`'s I/O thread.

@@ -164,6 +164,7 @@ mod tests {
             id: &id,
             actors,
             sockets: &sockets,
+            has_hidden_work: false,
         });
         let group: Vec<CountedNode<'_>> = states
             .zip(&counts)
@@ -194,6 +195,7 @@ mod tests {
             id: &NodeId::named("a"),
             actors: &actors,
             sockets: &Sockets::default(),
+            has_hidden_work: false,
         };
         assert_eq!(
             background_actors(&node).into_keys().collect::<Vec<_>>(),

@@ -9,6 +9,7 @@ use std::cmp::Reverse;
 
 use peer_base::util::sort;
 
+use super::file_locks;
 use crate::cause::evidence::Evidence;
 use crate::cause::first_cause::Finding;
 
@@ -18,7 +19,12 @@ pub(super) fn find(evidence: &Evidence, listed: &[&Finding]) -> Vec<Finding> {
     let mut suspects = evidence.hang.suspects.clone();
     sort::by_key(&mut suspects, |chain| Reverse(chain.parties.len()));
 
-    let cycles = evidence.hang.cycles.iter().cloned().map(Finding::Cycle);
+    let cycles = evidence
+        .hang
+        .cycles
+        .iter()
+        .map(file_locks::as_candidate)
+        .map(Finding::Cycle);
     let chains = suspects.into_iter().map(Finding::Chain);
 
     let mut candidates: Vec<Finding> = Vec::new();

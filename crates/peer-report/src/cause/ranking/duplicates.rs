@@ -3,6 +3,7 @@
 use peer_base::diag::hang::WaitParty;
 use peer_base::diag::node_id::NodeId;
 
+use crate::cause::evidence::Call;
 use crate::cause::first_cause::{Finding, MergedFinding};
 
 /// Merges equivalent findings. The first one is kept, and the nodes of its duplicates are added to
@@ -47,11 +48,16 @@ pub(super) fn are_equivalent(a: &Finding, b: &Finding) -> bool {
         (Finding::Panic(a), Finding::Panic(b)) => a.location == b.location,
         (Finding::LostError(a), Finding::LostError(b)) => a.text == b.text,
         (Finding::Stopped(_), Finding::Stopped(_)) => true,
-        (Finding::Call(a), Finding::Call(b)) => a.function == b.function && a.place == b.place,
+        (Finding::Call(a), Finding::Call(b)) => {
+            a.function == b.function && a.place == b.place && have_same_file_locks(a, b)
+        }
         (
             Finding::AbsentFromBarrier { call: a, .. },
             Finding::AbsentFromBarrier { call: b, .. },
-        ) => a.as_ref().map(|call| &call.place) == b.as_ref().map(|call| &call.place),
+        ) => match (a, b) {
+            (Some(a), Some(b)) => a.place == b.place && have_same_file_locks(a, b),
+            _ => a.is_none() && b.is_none(),
+        },
         (Finding::Cycle(_), Finding::Cycle(_))
         | (Finding::Chain(_), Finding::Chain(_))
         | (Finding::Request(_), Finding::Request(_)) => {
@@ -61,9 +67,19 @@ pub(super) fn are_equivalent(a: &Finding, b: &Finding) -> bool {
     }
 }
 
-/// Whether each of `others` has the same trace as one of `parties`.
+fn have_same_file_locks(a: &Call, b: &Call) -> bool {
+    let [a, b] = [a, b].map(|call| {
+        let parties = call.chain.parties.iter();
+        parties.filter_map(|party| party.file_lock.as_ref())
+    });
+    a.eq(b)
+}
+
+/// Whether each of `others` has the same trace and file lock as one of `parties`.
 fn contains_traces(parties: &[WaitParty], others: &[WaitParty]) -> bool {
-    others
-        .iter()
-        .all(|other| parties.iter().any(|party| party.trace == other.trace))
+    others.iter().all(|other| {
+        parties
+            .iter()
+            .any(|party| party.trace == other.trace && party.file_lock == other.file_lock)
+    })
 }

@@ -18,7 +18,7 @@
 //! | a permit that no task holds | a candidate |
 //!
 //! A cycle that had ended before the failure is also only a candidate, unless a request or a call
-//! waited for it.
+//! waited for it. The module `file_locks` has further conditions for a cycle through a file lock.
 //!
 //! # Stalls
 //!
@@ -70,6 +70,7 @@ use peer_base::diag::hang::{
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::sort;
 
+use super::file_locks;
 use super::paths::TestWait;
 use crate::cause::evidence::{Evidence, Exit, LostError, Panic, PanicRole, PeerRelation};
 use crate::cause::first_cause::Finding;
@@ -271,6 +272,9 @@ fn find_deadlocks(evidence: &Evidence) -> Vec<&WaitCycle> {
 /// Whether a wait cycle counts as a deadlock. Not every cycle does: if a timeout or another event
 /// outside the cycle can end one of its waits, the program may wait like this by design.
 fn is_deadlock(evidence: &Evidence, cycle: &WaitCycle) -> bool {
+    if cycle.has_file_lock() && !file_locks::is_final(evidence, cycle) {
+        return false;
+    }
     if cycle.holds_up_request {
         return true;
     }
@@ -283,7 +287,7 @@ fn is_deadlock(evidence: &Evidence, cycle: &WaitCycle) -> bool {
     match cycle.way_out {
         None => true,
         Some(CycleEscape::Timer) => evidence.symptom.has_timed_out,
-        Some(CycleEscape::Other) => false,
+        Some(CycleEscape::Other | CycleEscape::FileLockRelease) => false,
     }
 }
 

@@ -14,6 +14,8 @@ use crate::traced::traffic::connections::{
 };
 use crate::traced::traffic::exchange::{Request, RequestStatus};
 
+mod file_locks;
+
 /// The port of the test's connection to the first node.
 const TEST: u16 = 999;
 
@@ -139,6 +141,7 @@ fn found(nodes: &[&[Actor]], connections: &[(u16, usize, usize)]) -> HangEvidenc
             id: &ids[index],
             actors: nodes[index],
             sockets: &sockets[index],
+            has_hidden_work: false,
         })
         .collect();
 
@@ -402,6 +405,7 @@ fn a_request_that_the_test_has_given_up_comes_first() {
         id: &NodeId::named("0"),
         actors: &actors,
         sockets: &sockets,
+        has_hidden_work: false,
     };
     let hang = analyse(&[node], test_connections);
     assert_eq!(

@@ -1,0 +1,6 @@
+//! Fuzzes the kernel's lines about file locks.
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    peer_runtime::fuzz::locks(input);
+});
