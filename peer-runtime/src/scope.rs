@@ -32,6 +32,7 @@ mod remote_slice;
 mod route;
 mod run_tool;
 mod selection;
+mod senders;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(crate) mod test_activity;
 mod test_output;

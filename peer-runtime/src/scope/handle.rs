@@ -16,6 +16,7 @@ use super::end::object_drops::DelayedDrops;
 use super::end::{root_cleanup, stop_order};
 use super::excluded_time::ExcludedTime;
 use super::peers::ScopePeers;
+use super::senders::ScopeSenders;
 use super::test_activity::TestActivityLog;
 use crate::control::boot::{self, Start};
 use crate::faults::network::ScopeNetwork;
@@ -147,6 +148,8 @@ impl Scope {
         };
 
         let incidents = Arc::new(Incidents::new(policy));
+        let peers_of_groups = groups.iter().map(|group| &group.0.peers);
+        mailboxes.set_senders(ScopeSenders::new(peers_of_groups.chain([&peers])));
 
         Self(Arc::new(ScopeState {
             name,

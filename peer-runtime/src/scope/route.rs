@@ -1,6 +1,6 @@
 //! Finds the peer of this process to which a message is addressed.
 
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 
 use peer_base::util::mutex::Mutex;
 use peer_node::api::mailbox::{DeliveryProblem, MailboxMessage};
@@ -8,6 +8,7 @@ use peer_node::api::mailbox::{DeliveryProblem, MailboxMessage};
 use crate::calls::{connection, lost_errors, send};
 use crate::control::peer::Peer;
 use crate::state::handle::PeerHandle;
+use crate::state::incarnation::Incarnation;
 
 /// The peers of this process that are still in use.
 static PEERS: Mutex<Vec<Weak<PeerHandle>>> = Mutex::new(Vec::new());
@@ -22,18 +23,22 @@ pub(super) fn add_peer(peer: &Peer) {
     }
 }
 
+/// Returns the current process of each peer that is still in use.
+pub(super) fn current_incarnations() -> Vec<Arc<Incarnation>> {
+    PEERS
+        .lock()
+        .iter()
+        .filter_map(|peer| Some(Peer::from_handle(peer.upgrade()?).current()))
+        .collect()
+}
+
 /// Sends `message` to the peer that `home` identifies. `home` is the part of a mailbox address that
 /// names the owning process. Returns `None` if there never was such a peer.
 pub(crate) fn send_to_peer(
     home: u128,
     message: &MailboxMessage,
 ) -> Option<Result<(), DeliveryProblem>> {
-    let peers: Vec<_> = PEERS
-        .lock()
-        .iter()
-        .filter_map(|peer| Some(Peer::from_handle(peer.upgrade()?).current()))
-        .collect();
-
+    let peers = current_incarnations();
     let Some(peer) = peers.iter().find(|peer| peer.link.home_id() == Some(home)) else {
         let was_once_a_peer = connection::is_known_mailbox_home(home);
         if !was_once_a_peer {

@@ -1,0 +1,49 @@
+//! A receive that gives up has seen all messages that were sent before it.
+
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+
+use peer::Address;
+use peer::prelude::*;
+use support::{CONNECTIONS, DEADLINE};
+
+/// The origin takes a while to read and to handle so many messages.
+const MESSAGES_BEFORE_LAST: u32 = 2_000;
+
+/// Answers each byte from `test`, after it has sent many messages to `noise` and one to `last`.
+#[remote]
+fn send_before_replies(test: SocketAddr, noise: Address<u32>, last: Address<u8>) -> peer::Result {
+    let mut connection = TcpStream::connect(test)?;
+    let mut request = [0];
+    while connection.read(&mut request)? > 0 {
+        for number in 0..MESSAGES_BEFORE_LAST {
+            noise.send(number);
+        }
+        last.send(request[0]);
+        connection.write_all(&request)?;
+    }
+    Ok(())
+}
+
+#[peer_test(strict)]
+async fn a_receive_without_a_wait_finds_the_message_before_a_reply() -> peer::Result {
+    for connection in CONNECTIONS {
+        let node = ct_peer!({ connection: connection }).await?;
+        let noise = mailbox::<u32>("noise");
+        let last = mailbox::<u8>("last");
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let arguments = (listener.local_addr()?, noise.address(), last.address());
+        node.cast(send_before_replies, arguments);
+
+        let (mut client, _) = listener.accept()?;
+        client.set_read_timeout(Some(DEADLINE))?;
+        for round in 0..10 {
+            client.write_all(&[round])?;
+            client.read_exact(&mut [0])?;
+
+            assert_eq!(last.recv_within(Duration::ZERO).await?, round);
+            while noise.recv_within(Duration::ZERO).await.is_ok() {}
+        }
+    }
+    Ok(())
+}
