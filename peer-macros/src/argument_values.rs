@@ -29,7 +29,7 @@ pub(crate) const REPEATS: [&str; 5] = [
 ];
 
 /// Arguments that set a start option for all nodes of a test.
-pub(crate) const START_OPTIONS: [&str; 13] = [
+pub(crate) const START_OPTIONS: [&str; 14] = [
     "exec = env!(\"CARGO_BIN_EXE_mydb\")",
     "program = \"redis-server\"",
     "ready = Ready::Line(\"listening\")",
@@ -42,6 +42,7 @@ pub(crate) const START_OPTIONS: [&str; 13] = [
     "shutdown = Shutdown::Close",
     "wait_boot = WaitBoot::For(Duration::from_secs(60))",
     "own_tmp",
+    "keep_children",
     "user = \"postgres\"",
 ];
 
@@ -98,8 +99,8 @@ fn start_option_fields(options: &[&MacroArgument], errors: &mut MacroErrors) -> 
     let mut common_calls = TokenStream::new();
     let mut member_statements = TokenStream::new();
     for option in options {
-        // `own_tmp` is a flag in the attribute, but its method takes a `bool`.
-        let value = if option.name == "own_tmp" {
+        // These are flags in the attribute, but their methods take a `bool`.
+        let value = if option.name == "own_tmp" || option.name == "keep_children" {
             quote!(true)
         } else {
             option.value.clone()
@@ -255,7 +256,7 @@ fn versions_fields(
 }
 
 /// The variants of `peer::Warning`.
-const WARNINGS: [&str; 19] = [
+const WARNINGS: [&str; 20] = [
     "Exit",
     "Stop",
     "Crash",
@@ -275,6 +276,7 @@ const WARNINGS: [&str; 19] = [
     "Setup",
     "Call",
     "Object",
+    "Orphan",
 ];
 
 /// Generates the value for `allow = ["panic", "exit"]` or `allow = "panic"`.

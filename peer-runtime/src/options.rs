@@ -126,6 +126,7 @@ pub struct StartOptions {
     pub(crate) shutdown: Shutdown,
     /// Whether the user has chosen `shutdown`, even if it has the default value.
     pub(crate) has_shutdown: bool,
+    pub(crate) keep_children: bool,
     pub(crate) detached: Option<bool>,
     pub(crate) post_process_args: Option<PostProcessArgs>,
     pub(crate) input: Input,
@@ -659,6 +660,43 @@ impl StartOptions {
     pub fn shutdown(mut self, shutdown: Shutdown) -> Self {
         self.shutdown = shutdown;
         self.has_shutdown = true;
+        self
+    }
+
+    /// Lets the descendants of the peer run on after its process has ended, until the test ends.
+    /// The test can then see an inherited lock or an orphaned worker. Default: `false`, with which
+    /// they end with the peer. OTP has no such option.
+    ///
+    /// The option applies to every end of the process: an exit, a crash,
+    /// [`signal`](crate::Peer::signal), [`kill`](crate::Peer::kill), [`stop`](crate::Peer::stop)
+    /// and [`restart`](crate::Peer::restart). The descendants keep their files, locks and ports,
+    /// and are resumed if the peer was paused. They get SIGKILL when the scope ends, and do not
+    /// count as [leaked](crate::Warning::Leak). Those of a peer that outlives its test run until
+    /// the test executable exits.
+    ///
+    /// Reports show what they print. Until a restart, so does [`output`](crate::Peer::output), but
+    /// a wait for a line fails because the peer is down.
+    ///
+    /// The start fails with `is_bad_option` for a peer on another host, with a [`disk`](Self::disk)
+    /// or a [`clock`](Self::clock), and for a Rust node with [`Shutdown::Close`].
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let server = ct_peer!({
+    ///     program: ("sh", ["-c", "sleep 1000 & echo $!; wait"]),
+    ///     keep_children: true,
+    /// })
+    /// .await?;
+    /// let worker = server.next_line().await?;
+    /// server.kill().await?;
+    /// // This fails if the worker does not exist.
+    /// peer::run(StartOptions::new().program(("sh", ["-c", "kill -0 $0", worker.text()]))).await?;
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias = "orphans")]
+    pub fn keep_children(mut self, keep_children: bool) -> Self {
+        self.keep_children = keep_children;
         self
     }
 

@@ -22,6 +22,8 @@ pub(crate) mod identity;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod incarnation;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+pub(crate) mod kept_children;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(crate) mod lifecycle_state;
 pub(crate) mod machine;
 pub(crate) mod moment;

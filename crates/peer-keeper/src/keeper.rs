@@ -283,7 +283,12 @@ fn handle_process_request(
         // Ignore this request, because the origin examines local processes itself.
         ProcessRequest::Examine(_) => {}
         ProcessRequest::Kill => supervisor.kill(tag),
-        ProcessRequest::Signal { pid, signal } => supervisor.signal(tag, pid, signal),
+        ProcessRequest::KillAlone { node } => supervisor.kill_alone(tag, node),
+        ProcessRequest::Signal {
+            pid,
+            signal,
+            sender,
+        } => supervisor.signal(tag, pid, signal, sender),
         ProcessRequest::Pause { turn } => supervisor.pause(tag, turn),
         ProcessRequest::Resume { turn } => supervisor.resume(tag, turn)?,
     }

@@ -43,10 +43,17 @@ pub enum ToKeeper {
 #[derive(Debug, Serialize, Deserialize)]
 pub enum ProcessRequest {
     /// Sends SIGKILL to the process and its process group. After the process has exited, the keeper
-    /// kills its descendants.
+    /// kills its descendants, even those that it was to keep.
     Kill,
+    /// Sends SIGKILL to a process with `keeps_descendants`. `node` is its pid, or that of the node
+    /// that it has started as a wrapper command. Such a node is killed, too.
+    KillAlone { node: u32 },
     /// Sends a signal to one process: the spawned process itself, or its descendant `pid`.
-    Signal { pid: u32, signal: i32 },
+    Signal {
+        pid: u32,
+        signal: i32,
+        sender: SignalSender,
+    },
     /// Stops the process and all its descendants; answered with `Paused`. `turn` numbers the pauses
     /// and resumes of one process.
     Pause { turn: u32 },
@@ -59,11 +66,21 @@ pub enum ProcessRequest {
     Examine(CheckDepth),
 }
 
+/// Who has chosen to send a signal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SignalSender {
+    /// If the process dies of the signal, its descendants get a grace period. That tells those that
+    /// end with their parent from those that would have run on.
+    Test,
+    /// The signal is a part of a stop.
+    Origin,
+}
+
 #[derive(Debug, Serialize, Deserialize)]
 pub struct SpawnMessage {
     pub tag: ProcessTag,
-    /// The name of the socket that reserves the peer's name. The keeper holds it until the peer and
-    /// all its descendants have exited.
+    /// The name of the socket that reserves the peer's name. The keeper holds it until it sends
+    /// `Gone` or `Outlived`.
     pub name: Option<Vec<u8>>,
     pub program: Vec<u8>,
     /// All arguments, including argument 0.
@@ -83,6 +100,8 @@ pub struct SpawnMessage {
     /// Whether this is a guard process. A guard creates an external resource, such as a container,
     /// and removes it on SIGTERM. The keeper waits for its guards before it exits.
     pub is_guard: bool,
+    /// Whether the descendants run on after the process has exited, until a `Kill`.
+    pub keeps_descendants: bool,
     /// Whether the process stops before the first instruction of its program. The origin can then
     /// attach with ptrace before it resumes the process.
     pub stops_at_exec: bool,
@@ -120,6 +139,9 @@ pub enum FromKeeper {
 pub enum ProcessEvent {
     /// The process itself has exited. Its descendants may still be running.
     Exited(ChildExit),
+    /// Descendants of an exited process with `keeps_descendants` run on. The process's name is
+    /// free.
+    Outlived,
     /// The process and all its descendants have exited. This is the last event for the process.
     Gone { leaked: Vec<LeakedProcess> },
     /// The answer to `Pause` and `Resume`, with an error number if a process could not be stopped

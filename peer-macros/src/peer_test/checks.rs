@@ -49,7 +49,15 @@ pub(super) fn check_arguments(arguments: &MacroArguments, errors: &mut MacroErro
 
 fn reject_arguments_that_need_nodes(arguments: &MacroArguments, errors: &mut MacroErrors) {
     let node_options = [
-        "exec", "program", "ready", "ports", "files", "input", "own_tmp", "user",
+        "exec",
+        "program",
+        "ready",
+        "ports",
+        "files",
+        "input",
+        "own_tmp",
+        "keep_children",
+        "user",
     ];
     for name in node_options {
         if let Some(option) = arguments.get(name) {

@@ -92,6 +92,9 @@ impl Peer {
     /// `Reason::Killed(9)`, and calls in flight fail with that reason. In OTP,
     /// `os:cmd("kill -9 ...")` does this.
     ///
+    /// The descendants of the process are killed too, unless the peer has the option
+    /// [`keep_children`](crate::StartOptions::keep_children).
+    ///
     /// A kill does not count as a crash: it fails no test, even with
     /// [`PeerDown::Crash`](crate::PeerDown::Crash). With
     /// [`PeerDown::Continue`](crate::PeerDown::Continue), [`stop`](Self::stop) still succeeds
@@ -194,11 +197,15 @@ impl Peer {
         super::clock::Clock(self.clone())
     }
 
-    /// Sends `signal` to the node's process, but not to its children. Does not wait for the signal
-    /// to take effect: use [`gone`](Self::gone) or [`wait_for_line`](Self::wait_for_line) for that.
+    /// Sends `signal` to the node's process alone. Does not wait for the signal to take effect: use
+    /// [`gone`](Self::gone) or [`wait_for_line`](Self::wait_for_line) for that.
     /// If the node was started through a prefix that keeps running, such as `strace`, the signal
     /// goes to the node and not to the prefix. A paused peer receives the signal after
     /// [`resume`](Self::resume). In OTP, `os:cmd("kill ...")` does this.
+    ///
+    /// If the process ends, its children end too: those that do not exit by themselves are killed,
+    /// and the test gets a [warning](crate::Warning::Orphan). To let them run on, use the option
+    /// [`keep_children`](crate::StartOptions::keep_children).
     ///
     /// An exit caused by this signal does not count as a crash: it fails no test, even with
     /// [`PeerDown::Crash`](crate::PeerDown::Crash). The same holds for an exit status of 128 plus

@@ -5,7 +5,8 @@
 //! the machine, and performs the actions that the machine returns. After the exit, it waits for the
 //! descendants, reads the remaining output, and finds out why the process has exited. Only then
 //! does it release the peer's name and publish the exit, so whoever learns of the exit also sees
-//! its complete evidence.
+//! its complete evidence. With the option `keep_children`, it hands the descendants to the scope
+//! instead of waiting for them.
 
 use std::collections::VecDeque;
 use std::future::pending;
@@ -20,6 +21,7 @@ use peer_base::util::setting;
 use peer_base::util::timeouts::{
     CRASH_INSPECTION_TIMEOUT, Deadline, SERVER_EXIT_TIMEOUT, UNLIMITED, format_duration,
 };
+use peer_keeper::wire::SignalSender;
 use peer_node::diag::error::{DetailedKind, Error, FailedOperation};
 use peer_report::facts::timeline::ActivityKind;
 use tokio::sync::{mpsc, oneshot};
@@ -51,6 +53,7 @@ mod executable_check;
 mod exit_report;
 pub(crate) mod leaks;
 pub(crate) mod link_tasks;
+mod outliving;
 mod post_mortem;
 mod stopping;
 
@@ -160,7 +163,12 @@ impl ControlTask {
         let stop_waiter = waits.stop_waiter.take();
         drop(waits);
 
-        let has_leaked = leaks::wait_and_report_leaks(&peer, manner).await;
+        let is_outlived = outliving::is_outlived(&peer, &ending).await;
+        let has_leaked = if is_outlived {
+            false
+        } else {
+            leaks::wait_and_report_leaks(&peer, &ending, manner).await
+        };
         link_tasks.drain_readers().await;
         // A leaked process may have been the real server, which met the `ready` condition and has
         // just been killed. The boot must then fail.
@@ -179,6 +187,11 @@ impl ControlTask {
         link_tasks.stop_maintenance();
         if let Some(disk) = &self.launch_spec.disk {
             disk.after_end().await;
+        }
+        // An ending scope that learns of the exit must already know of the descendants.
+        if is_outlived {
+            let children = outliving::watch_descendants(&peer, link_tasks.spare_pipes);
+            self.launch_spec.owner.kept_children().add(children);
         }
         self.publish_end(ending, exit_began_at, stop_waiter);
     }
@@ -466,7 +479,8 @@ impl ControlTask {
                 if asks_to_end {
                     peer.record_end_request();
                 }
-                peer.process.signal(peer.identity.os_pid(), signal.number());
+                peer.process
+                    .signal(peer.identity.os_pid(), signal.number(), SignalSender::Test);
             }
             LifecycleAction::AskToStop(reason) => self.begin_stop(reason, waits),
             LifecycleAction::Wait(time) => {
@@ -485,7 +499,11 @@ impl ControlTask {
                     readiness.conclude();
                 }
                 peer.record_end_request();
-                peer.process.kill();
+                if peer.identity.options.given.keep_children {
+                    peer.process.kill_alone(peer.identity.os_pid());
+                } else {
+                    peer.process.kill();
+                }
             }
             LifecycleAction::CloseLink => peer.link.outbox.close(),
             LifecycleAction::ReportEscalation(escalation) => {

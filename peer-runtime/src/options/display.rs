@@ -58,6 +58,7 @@ impl fmt::Display for StartOptions {
             list.add("shutdown", self.shutdown);
         }
 
+        list.add_switch("keep_children", self.keep_children);
         list.add_display("detached", self.detached);
         if self.post_process_args.is_some() {
             list.add("post_process_args", "set");

@@ -50,6 +50,7 @@ impl StartOptions {
         self.verify_files()?;
         self.verify_args_and_env()?;
         self.verify_shutdown()?;
+        self.verify_keep_children()?;
         self.verify_other_host()?;
         self.verify_terminal()?;
         self.verify_frame_limit()
@@ -67,6 +68,7 @@ impl StartOptions {
         self.disk
             || self.clock
             || self.own_tmp
+            || self.keep_children
             || self.user.is_some()
             || self.exec.is_some()
             || self.program.is_some()
@@ -458,6 +460,31 @@ impl StartOptions {
             return refuse("shutdown", self.shutdown, problem);
         }
         Ok(())
+    }
+
+    fn verify_keep_children(&self) -> Result<(), Error> {
+        match self.obstacle_to_keeping_children() {
+            Some(problem) if self.keep_children => refuse("keep_children", true, problem),
+            _ => Ok(()),
+        }
+    }
+
+    /// Says why the option `keep_children` cannot work with the other options, if that is so.
+    pub(crate) fn obstacle_to_keeping_children(&self) -> Option<&'static str> {
+        let is_rust_node = self.program.is_none() && !self.is_erlang();
+        if self.runs_elsewhere() {
+            Some(ONLY_ON_THIS_MACHINE)
+        } else if self.disk || self.fillable || self.incremental_syncs {
+            Some("it cannot be combined with `disk`, which serves no process after its peer's end")
+        } else if self.clock || self.clock_at.is_some() {
+            Some("it cannot be combined with `clock`, which serves no process after its peer's end")
+        } else if is_rust_node && self.shutdown == Shutdown::Close {
+            Some(
+                "with `Shutdown::Close`, a node kills its process group: choose another `shutdown`",
+            )
+        } else {
+            None
+        }
     }
 
     /// Rejects the values of `detached` and `ready` that cannot work with the option `on`.

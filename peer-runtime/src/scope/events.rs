@@ -21,6 +21,7 @@ use crate::os::functions::{callers, name_contains};
 use crate::state::dropped_object::DroppedObject;
 use crate::state::handle::{OwningScope, PeerHandle};
 use crate::state::incarnation::Incarnation;
+use crate::state::kept_children::KeptChildren;
 use crate::state::scoped_names::ScopedNames;
 use crate::verdicts::incident::Incident;
 use crate::verdicts::incidents::Incidents;
@@ -209,6 +210,10 @@ impl OwningScope for Scope {
 
     fn names(&self) -> &ScopedNames {
         &self.0.names
+    }
+
+    fn kept_children(&self) -> &KeptChildren {
+        &self.0.kept_children
     }
 
     fn planned_dir(&self, name: &str) -> Option<PathBuf> {

@@ -26,6 +26,7 @@ use crate::output::transcript::{LiveOutputSink, Transcript};
 use crate::process::client::run_leader_pid;
 use crate::resources::ScopeResources;
 use crate::state::handle::ScopeMembership;
+use crate::state::kept_children::KeptChildren;
 use crate::state::scoped_names::ScopedNames;
 use crate::state::thread_loan::ThreadLoans;
 use crate::verdicts::incidents::Incidents;
@@ -50,6 +51,7 @@ pub struct Scope(pub(crate) Arc<ScopeState>);
 pub(crate) struct ScopeState {
     name: String,
     pub(super) peers: Arc<ScopePeers>,
+    pub(super) kept_children: KeptChildren,
     pub(super) names: ScopedNames,
     pub(super) mailboxes: Arc<Mailboxes>,
     barriers: Arc<ScopeBarriers>,
@@ -154,6 +156,7 @@ impl Scope {
         Self(Arc::new(ScopeState {
             name,
             peers,
+            kept_children: KeptChildren::default(),
             names: ScopedNames::default(),
             mailboxes,
             barriers,

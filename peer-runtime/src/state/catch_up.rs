@@ -58,7 +58,8 @@ pub(crate) fn with_output_blocking(peer: &Arc<Incarnation>) {
     let is_up_to_date = match peer.lifecycle.state() {
         PeerState::Booting => false,
         PeerState::Running => peer.process.is_local() && peer.link.streams.is_all_handled(),
-        PeerState::Down(_) => true,
+        // Children may print after the exit, with the option `keep_children`.
+        PeerState::Down(_) => peer.link.streams.is_all_handled(),
     };
     if is_up_to_date {
         return;

@@ -16,6 +16,7 @@ use tokio::sync::Notify;
 
 use super::dropped_object::DroppedObject;
 use super::incarnation::Incarnation;
+use super::kept_children::KeptChildren;
 use super::own_files::CopyRecord;
 use super::scoped_names::ScopedNames;
 use super::thread_loan::ThreadLoan;
@@ -50,6 +51,8 @@ pub trait OwningScope: PeerOwner {
     fn owned_resources(&self) -> Arc<ScopeResources>;
 
     fn names(&self) -> &ScopedNames;
+
+    fn kept_children(&self) -> &KeptChildren;
 
     /// The name of the test or group, or `None` for the scope of a program.
     fn test_name(&self) -> Option<&str>;

@@ -205,6 +205,12 @@ impl ProcessEnding {
         self.requests.kill && self.exit == KILLED_BY_SIGKILL
     }
 
+    /// Whether the process has ended by a signal that the test has sent to it alone, and neither by
+    /// a kill nor under a fault that allowed its end.
+    pub(crate) fn is_by_signal_alone(&self) -> bool {
+        self.is_by_signal() && !self.is_by_kill() && !self.is_allowed_by_fault()
+    }
+
     /// Whether the process has died of a failure that it had announced before any request.
     fn failed_before_requests(&self) -> bool {
         self.is_announced && self.exit != Reason::Exited(0)

@@ -124,6 +124,8 @@ pub enum WarningMessage {
         why: StopEscalation,
         place: Option<String>,
     },
+    /// The test has signalled only the process of a peer, and the keeper has killed its children.
+    OrphansKilled(KilledOrphans),
     /// The origin could not find out whether a node was crashing, for the reason `why`.
     NotInspected { node: String, why: &'static str },
     /// The test has read the output of a peer, and the newest part of it may be missing.
@@ -144,14 +146,47 @@ impl WarningMessage {
         matches!(self, Self::ClockNote(_))
     }
 
-    /// The name of the node, if the warning is about a crash that the node may have had.
+    /// The name of the node, if the warning is about its end, or a crash that it may have had.
     pub(crate) fn crashed_node(&self) -> Option<&str> {
         match self {
             Self::Killed { node, .. }
+            | Self::OrphansKilled(KilledOrphans { node, .. })
             | Self::NotInspected { node, .. }
             | Self::OutputNotRead { node, .. } => Some(node),
             _ => None,
         }
+    }
+}
+
+/// The descendants that were still running after a signal of the test had ended their peer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KilledOrphans {
+    pub(crate) node: String,
+    /// The pid and the command line of each, oldest first.
+    pub(crate) orphans: Vec<String>,
+    /// Whether the peer's other options allow `keep_children`.
+    pub(crate) can_keep_children: bool,
+}
+
+impl fmt::Display for KilledOrphans {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        const MAX_NAMED: usize = 5;
+
+        let (named, others) = self.orphans.split_at(self.orphans.len().min(MAX_NAMED));
+        write!(
+            f,
+            "`signal` ended only the process of `{}`, and `peer` then killed its children: {}",
+            self.node,
+            named.join(", ")
+        )?;
+        if !others.is_empty() {
+            write!(f, ", and {} more", others.len())?;
+        }
+
+        if self.can_keep_children {
+            f.write_str("; to let them run on, start the peer with the option `keep_children`")?;
+        }
+        f.write_str("; to end a peer with its children, call `kill()` or `stop()`")
     }
 }
 
@@ -403,6 +438,7 @@ impl fmt::Display for WarningMessage {
                 }
                 Ok(())
             }
+            Self::OrphansKilled(killed) => killed.fmt(f),
             Self::NotInspected { node, why } => write!(
                 f,
                 "`peer` could not check whether `{node}` was crashing: {why}"

@@ -62,7 +62,8 @@ pub enum Warning {
     ///
     /// A peer that was killed by a signal had no time to end its children. For such a node, only
     /// the processes outside its process group count. For such a program, only those count that
-    /// cannot be killed.
+    /// cannot be killed. The same holds for a peer with the option
+    /// [`keep_children`](crate::StartOptions::keep_children), however it ends.
     Leak,
     /// This library could not find out whether a peer was already crashing when the test ended it,
     /// or could not fetch its newest output when the test read that.
@@ -162,6 +163,11 @@ pub enum Warning {
     /// - A destructor did not return within 5 s.
     /// - An abandoned call kept its object for 5 s after the drop of the last handle.
     Object,
+    /// [`signal`](crate::Peer::signal) ended only the process of a peer, and this library then
+    /// killed children that would have run on. So the test could not see what they hold, such as an
+    /// inherited lock. Use the option [`keep_children`](crate::StartOptions::keep_children), or end
+    /// the peer with `kill` or `stop`. A child that counts as a [`Leak`](Self::Leak) has that kind.
+    Orphan,
 }
 
 impl Warning {
@@ -182,6 +188,7 @@ impl Warning {
         match message {
             LateExit { .. } => Self::Exit,
             Killed { .. } => Self::Stop,
+            OrphansKilled(_) => Self::Orphan,
             NotInspected { .. } | OutputNotRead { .. } => Self::Inspection,
             UnclearAnswer { .. } => Self::Answer,
             UncheckedHistory { .. }

@@ -178,6 +178,7 @@ fn is_missing_in_report(judged: &JudgedIncident) -> bool {
                     | Warning::Outdated
                     | Warning::Setup
                     | Warning::Object
+                    | Warning::Orphan
             )
         ),
     }

@@ -5,7 +5,8 @@
 //!
 //! 1. The child exits. The keeper reaps it, and sends `Exited` to the origin.
 //! 2. If the child has left descendants, they are killed. They first get a grace period, unless a
-//!    signal has ended the child.
+//!    signal that the test has not sent has ended the child. If they are to outlive the child, this
+//!    stage waits until the origin asks for it: see [`keeping`].
 //! 3. When no descendant is left, or the remaining ones cannot be killed, the keeper sends `Gone`.
 //!
 //! The keeper has only one thread. So killing and pausing advance in steps, one for each call of
@@ -27,10 +28,13 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, WaitOptions};
 
 mod grace;
+mod keeping;
+mod keeping_state;
 mod leftovers;
 mod pausing;
 
 use self::grace::GracePeriod;
+use self::keeping_state::Keeping;
 use self::leftovers::{IDLE_SCAN_INTERVAL, LeftoverResources};
 use super::origin_socket::{OriginSocket, ReceiveOutcome, SpawnDescriptors};
 use super::spawn;
@@ -40,8 +44,8 @@ use crate::os::tree::{
 };
 use crate::os::{self, NameLease, OrphanTracker, PreExecHookFactory, SignalFd};
 use crate::wire::{
-    ChildExit, CrashedChild, FromKeeper, LeakedProcess, ProcessEvent, SpawnFailure, SpawnMessage,
-    SpawnStep, ToKeeper,
+    ChildExit, CrashedChild, FromKeeper, LeakedProcess, ProcessEvent, SignalSender, SpawnFailure,
+    SpawnMessage, SpawnStep, ToKeeper,
 };
 
 /// How long an exiting keeper waits for its guards, the child processes that remove containers,
@@ -55,13 +59,37 @@ const MAX_BATCH_SIZE: usize = 1000;
 struct SupervisedChild {
     pid: u32,
     is_guard: bool,
-    /// Set once the child has exited, while it still has descendants.
+    /// Set once the child has exited, while its descendants are being ended.
     ending: Option<EndingSubtree>,
+    /// Set for as long as the descendants may outlive the child.
+    keeping: Option<Keeping>,
+    /// The signals that the test has sent to the child, unless a kill has followed them.
+    signals_from_test: HashSet<i32>,
     pausing: Option<PendingPause>,
     /// The processes that a pause has stopped.
     paused: HashSet<PidAndStartTime>,
-    /// Reserves the child's peer name, if it has one, until all its descendants have exited.
-    _name_lease: Option<NameLease>,
+    /// Reserves the child's peer name, if it has one.
+    name_lease: Option<NameLease>,
+}
+
+impl SupervisedChild {
+    /// Whether the origin waits for the next step of the keeper.
+    fn is_unfinished(&self) -> bool {
+        self.ending.is_some()
+            || self.pausing.is_some()
+            || self
+                .keeping
+                .as_ref()
+                .is_some_and(Keeping::is_report_pending)
+    }
+
+    /// Whether the descendants get time to notice this exit of the child, and to exit too.
+    fn has_grace_after(&self, exit: ChildExit) -> bool {
+        match exit {
+            ChildExit::Status(_) => true,
+            ChildExit::Signal(signal) => self.signals_from_test.contains(&signal),
+        }
+    }
 }
 
 /// The descendants of a child that has exited.
@@ -195,7 +223,7 @@ impl Supervisor {
     }
 
     /// Spawns a child and returns its pid. A peer's name stays reserved across processes for as
-    /// long as its entry is in `children`.
+    /// long as its entry in `children` has the lease.
     fn spawn_and_track(
         &mut self,
         message: &SpawnMessage,
@@ -218,9 +246,11 @@ impl Supervisor {
             pid,
             is_guard: message.is_guard,
             ending: None,
+            keeping: message.keeps_descendants.then(Keeping::default),
+            signals_from_test: HashSet::new(),
             pausing: None,
             paused: HashSet::new(),
-            _name_lease: name_lease,
+            name_lease,
         };
         self.children.insert(message.tag, child);
         self.unreaped_children.insert(pid, message.tag);
@@ -243,8 +273,13 @@ impl Supervisor {
     }
 
     /// Kills a child and its process group. Its other descendants are killed when its exit is
-    /// handled.
+    /// handled, or now if they have outlived it.
     pub(super) fn kill(&mut self, tag: ProcessTag) {
+        self.end_keeping(tag);
+        if let Some(child) = self.children.get_mut(&tag) {
+            child.signals_from_test.clear();
+        }
+
         if let Some(pid) = self.unreaped_pid(tag) {
             self.orphan_tracker.record_before_kill(pid);
             self.report_new_segments();
@@ -261,13 +296,25 @@ impl Supervisor {
     }
 
     /// Signals the child's descendant `pid`, or the child itself if it has no such descendant.
-    pub(super) fn signal(&mut self, tag: ProcessTag, pid: u32, signal_number: i32) {
+    pub(super) fn signal(
+        &mut self,
+        tag: ProcessTag,
+        pid: u32,
+        signal_number: i32,
+        sender: SignalSender,
+    ) {
         let Some(child_pid) = self.unreaped_pid(tag) else {
             return;
         };
         let Some(signal) = Signal::from_named_raw(signal_number) else {
             return;
         };
+
+        if sender == SignalSender::Test
+            && let Some(child) = self.children.get_mut(&tag)
+        {
+            child.signals_from_test.insert(signal_number);
+        }
 
         // The signal may end a process, so first record what can be found only through it.
         self.orphan_tracker.record_descendants();
@@ -300,16 +347,19 @@ impl Supervisor {
         for tag in self.tags_where(|child| child.ending.is_some()) {
             self.continue_ending(tag)?;
         }
+        for tag in
+            self.tags_where(|child| child.keeping.as_ref().is_some_and(Keeping::is_search_due))
+        {
+            self.continue_keeping(tag)?;
+        }
         for tag in self.tags_where(|child| child.pausing.is_some()) {
             self.continue_pausing(tag)?;
         }
 
-        let is_unfinished =
-            |child: &SupervisedChild| child.ending.is_some() || child.pausing.is_some();
         let timeout = if exit_count >= MAX_BATCH_SIZE {
             // More exits may be pending.
             Duration::ZERO
-        } else if self.children.values().any(is_unfinished) {
+        } else if self.children.values().any(SupervisedChild::is_unfinished) {
             CONDITION_POLL_INTERVAL
         } else if self.children.is_empty() {
             UNLIMITED
@@ -349,8 +399,8 @@ impl Supervisor {
         Ok(exit_count)
     }
 
-    /// Reaps a spawned child, and reports its exit. If it has left descendants, begins to end them.
-    /// Otherwise also reports the child as gone.
+    /// Reaps a spawned child, and reports its exit. If it has left descendants, begins to end or to
+    /// keep them. Otherwise also reports the child as gone.
     fn handle_child_exit(&mut self, tag: ProcessTag, pid: u32, exit: ChildExit) -> io::Result<()> {
         let orphans = self.reap_and_list_orphans(OrphanFilter::WithTag(tag));
         if orphans.is_empty() {
@@ -364,10 +414,15 @@ impl Supervisor {
             return self.handle_subtree_gone(tag, Vec::new());
         }
 
-        // If the child exited by itself rather than by a signal, give its descendants time to
-        // notice and exit too.
-        let exited_by_itself = matches!(exit, ChildExit::Status(_));
-        let grace = if exited_by_itself {
+        if self.keeping_mut(tag).is_some() {
+            return self.begin_keeping(tag, pid, exit);
+        }
+
+        let has_grace = self
+            .children
+            .get(&tag)
+            .is_some_and(|child| child.has_grace_after(exit));
+        let grace = if has_grace {
             GracePeriod::new(orphans)
         } else {
             GracePeriod::already_over()
@@ -380,7 +435,7 @@ impl Supervisor {
             });
         }
 
-        if !exited_by_itself {
+        if !has_grace {
             // Run one kill step before killing the process group. The step records the command
             // lines of leaked processes, which cannot be read after the kill.
             self.step_subtree_kill(tag);

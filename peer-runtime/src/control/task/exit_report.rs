@@ -82,8 +82,8 @@ pub(crate) fn publish(
     });
 }
 
-fn record_crashed_children(peer: &Incarnation) {
-    for child in peer.process.crashed_children() {
+pub(super) fn record_crashed_children(peer: &Incarnation) {
+    for child in peer.process.take_crashed_children() {
         peer.incidents().add(Incident::ChildCrash {
             node: peer.identity.name.to_string(),
             name: child.name,

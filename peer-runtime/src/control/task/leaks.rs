@@ -1,4 +1,5 @@
-//! Waits for a peer's descendant processes to exit, and decides which of them were leaked.
+//! Waits for a peer's descendant processes to exit, and decides which of them were leaked, and
+//! which were orphans that the test may have wanted to see.
 
 use std::sync::Arc;
 
@@ -13,23 +14,99 @@ use peer_report::facts::leak::Leak;
 use crate::options::peer_kind::PeerKind;
 use crate::state::incarnation::Incarnation;
 use crate::state::machine::ExitManner;
+use crate::verdicts::ending::ProcessEnding;
 use crate::verdicts::incident::Incident;
+use crate::verdicts::pending_warning::{KilledOrphans, WarningMessage};
 
 /// Helper processes that an Erlang node starts for itself. They detect the node's exit on their
 /// own, so they are not leaks.
 const ERLANG_HELPERS: [&str; 2] = ["erl_child_setup", "inet_gethost"];
 
+const KEEP_CHILDREN_HINT: &str =
+    "; to let it run on after `signal`, start the peer with the option `keep_children`";
+
 /// The longest command line that is reported, in bytes.
 const MAX_COMMAND_BYTES: usize = 300;
 
-/// Waits until all descendants of the process have exited, and reports the leaked ones. Returns
-/// whether it named any.
-pub(super) async fn wait_and_report_leaks(peer: &Incarnation, manner: ExitManner) -> bool {
+/// What a test is told about a descendant that the keeper has killed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum DescendantVerdict {
+    Silent,
+    Leak,
+    /// The test's signal has spared the descendant, so the test may expect it to run on.
+    Orphan,
+}
+
+/// What decides the verdict on the descendants of a process.
+#[derive(Clone, Copy)]
+struct ParentEnd {
+    kind: PeerKind,
+    manner: ExitManner,
+    is_by_signal_of_test: bool,
+    keeps_children: bool,
+}
+
+/// Waits until all descendants of the process have exited, and reports those that had to be killed.
+/// Returns whether any was leaked.
+pub(super) async fn wait_and_report_leaks(
+    peer: &Incarnation,
+    ending: &ProcessEnding,
+    manner: ExitManner,
+) -> bool {
     // The origin has given up on a process that did not exit after SIGKILL.
     if !peer.process.has_ended() {
         return false;
     }
 
+    let options = &peer.identity.options.given;
+    let parent = ParentEnd {
+        kind: peer.identity.kind,
+        manner,
+        is_by_signal_of_test: ending.is_by_signal_alone(),
+        keeps_children: options.keep_children,
+    };
+    let can_keep_children = options.obstacle_to_keeping_children().is_none();
+
+    let mut has_leaked = false;
+    let mut orphans = Vec::new();
+    for descendant in wait_for_descendants(peer).await {
+        match judge_descendant(&descendant, parent) {
+            DescendantVerdict::Silent => {}
+            DescendantVerdict::Leak => {
+                let mut text = describe_leak(&descendant, peer.identity.os_pid());
+                if parent.is_by_signal_of_test && can_keep_children && !descendant.alive {
+                    text.push_str(KEEP_CHILDREN_HINT);
+                }
+                report(peer, text);
+                has_leaked = true;
+            }
+            DescendantVerdict::Orphan => orphans.push(describe_orphan(&descendant)),
+        }
+    }
+
+    if !orphans.is_empty() {
+        let warning = WarningMessage::OrphansKilled(KilledOrphans {
+            node: peer.identity.name.to_string(),
+            orphans,
+            can_keep_children,
+        });
+        peer.incidents().raise_warning(warning);
+    }
+    has_leaked
+}
+
+/// Waits until the descendants that have outlived the process are gone, and reports those that
+/// cannot be killed.
+pub(super) async fn wait_for_kept_children(peer: &Incarnation) {
+    for descendant in wait_for_descendants(peer).await {
+        if descendant.alive {
+            report(peer, describe_leak(&descendant, peer.identity.os_pid()));
+        }
+    }
+}
+
+/// Waits until all descendants of the process have exited. Returns those that had to be killed.
+async fn wait_for_descendants(peer: &Incarnation) -> Vec<LeakedProcess> {
     // The wait for another host is longer, so an interrupt such as Ctrl-C must shorten it.
     let descendants = if peer.process.is_local() {
         let deadline = Deadline::after(DESCENDANTS_EXIT_TIMEOUT);
@@ -37,19 +114,10 @@ pub(super) async fn wait_and_report_leaks(peer: &Incarnation, manner: ExitManner
     } else {
         interrupt::within(EXIT_REPORT_TIMEOUT, peer.process.gone()).await
     };
-    let Some(descendants) = descendants else {
+    if descendants.is_none() {
         report_silent_keeper(peer);
-        return false;
-    };
-
-    let mut has_leaked = false;
-    for descendant in &descendants {
-        if is_leak(descendant, peer.identity.kind, manner) {
-            report(peer, describe_leak(descendant, peer.identity.os_pid()));
-            has_leaked = true;
-        }
     }
-    has_leaked
+    descendants.unwrap_or_default()
 }
 
 /// Reports that the keeper has not confirmed the end of the descendants in time.
@@ -65,27 +133,44 @@ fn report_silent_keeper(peer: &Incarnation) {
     report(peer, text.to_owned());
 }
 
-/// Whether a descendant that has outlived its peer counts as a leak.
-fn is_leak(descendant: &LeakedProcess, kind: PeerKind, manner: ExitManner) -> bool {
-    let is_erlang_helper = kind == PeerKind::Erlang
+/// Judges a descendant that has outlived its peer. The first matching rule wins.
+fn judge_descendant(descendant: &LeakedProcess, parent: ParentEnd) -> DescendantVerdict {
+    let is_erlang_helper = parent.kind == PeerKind::Erlang
         && ERLANG_HELPERS
             .iter()
             .any(|helper| descendant.command.contains(helper));
     if is_erlang_helper {
-        return false;
+        return DescendantVerdict::Silent;
     }
 
-    // A descendant that has survived SIGKILL always counts. So does every descendant of a peer that
-    // had the time to stop its children.
-    if descendant.alive || manner == ExitManner::Orderly {
-        return true;
+    // A descendant that has survived SIGKILL always counts.
+    if descendant.alive {
+        return DescendantVerdict::Leak;
+    }
+    if parent.keeps_children {
+        return DescendantVerdict::Silent;
+    }
+    // The peer had the time to stop its children.
+    if parent.manner == ExitManner::Orderly {
+        return DescendantVerdict::Leak;
     }
 
     // A peer that was killed by a signal had no time to stop its children. For a node, only the
     // descendants outside its process group count. For another program, no descendants count,
     // because it may put each child in a separate process group.
-    let is_node = kind.dialect().is_some();
-    is_node && !descendant.in_group
+    let is_node = parent.kind.dialect().is_some();
+    if is_node && !descendant.in_group {
+        DescendantVerdict::Leak
+    } else if parent.is_by_signal_of_test {
+        DescendantVerdict::Orphan
+    } else {
+        DescendantVerdict::Silent
+    }
+}
+
+fn describe_orphan(orphan: &LeakedProcess) -> String {
+    let command = sanitize::without_cookies(&truncate_command(&orphan.command));
+    format!("process {} `{command}`", orphan.pid)
 }
 
 fn describe_leak(leaked: &LeakedProcess, node_pid: u32) -> String {

@@ -9,6 +9,7 @@ use peer_node::protocol::wire::message::{BootSpec, ControlTransport};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
+use super::outliving::{self, SparePipe};
 use crate::calls::connection::{ConnectionContext, ConnectionEvent};
 use crate::calls::heartbeat::send_heartbeats;
 use crate::erlang;
@@ -32,6 +33,8 @@ pub(super) struct LinkTasks {
     pub(super) events: mpsc::UnboundedReceiver<ConnectionEvent>,
     process_exited: watch::Sender<bool>,
     readers: Vec<JoinHandle<()>>,
+    /// For the output of the descendants that outlive the process.
+    pub(super) spare_pipes: Vec<SparePipe>,
     /// The task that sends queued frames and heartbeats, and times out calls.
     maintenance: JoinHandle<()>,
 }
@@ -55,6 +58,10 @@ impl LinkTasks {
         };
 
         let maintenance = spawn_maintenance(context.clone(), &setup.spec);
+        let spare_pipes = outliving::copy_pipes(peer, &setup.spawned).unwrap_or_else(|error| {
+            context.report_read_error(&error);
+            Vec::new()
+        });
         let mut readers = Vec::new();
         if let Err(error) = spawn_readers(context.clone(), readiness, setup, &mut readers) {
             context.report_read_error(&error);
@@ -64,6 +71,7 @@ impl LinkTasks {
             events: event_receiver,
             process_exited: exit_sender,
             readers,
+            spare_pipes,
             maintenance,
         }
     }

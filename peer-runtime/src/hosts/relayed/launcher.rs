@@ -16,6 +16,7 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
+use peer_keeper::wire::SignalSender;
 use peer_node::protocol::link::reader::AsyncFdReader;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -88,7 +89,10 @@ impl LauncherProcess {
     pub(super) fn terminate(&self) {
         match self.kind {
             LauncherKind::Command => self.process.kill(),
-            LauncherKind::Guard => self.process.signal(self.pid(), Signal::Term.number()),
+            LauncherKind::Guard => {
+                self.process
+                    .signal(self.pid(), Signal::Term.number(), SignalSender::Origin)
+            }
         }
     }
 

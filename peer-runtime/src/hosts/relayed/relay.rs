@@ -286,7 +286,12 @@ impl Relay {
                 self.report_event(number, event);
             }
             ProcessRequest::Kill => process.kill(),
-            ProcessRequest::Signal { pid, signal } => process.signal(pid, signal),
+            ProcessRequest::KillAlone { node } => process.kill_alone(node),
+            ProcessRequest::Signal {
+                pid,
+                signal,
+                sender,
+            } => process.signal(pid, signal, sender),
             ProcessRequest::Pause { turn } => {
                 self.pause_or_resume(number, turn, async move { process.pause().await });
             }
@@ -368,7 +373,7 @@ impl Relay {
 
         self.report_exit(number, &process).await;
         let leaked = process.gone().await;
-        for child in process.crashed_children() {
+        for child in process.take_crashed_children() {
             self.report_event(number, ProcessEvent::ChildCrashed(child));
         }
         self.processes.lock().remove(&number);

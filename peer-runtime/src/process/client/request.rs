@@ -72,6 +72,8 @@ pub struct SpawnRequest {
     pub intercept: Option<Vec<u8>>,
     /// The user of the process, if it is not that of this process.
     pub user: Option<os::UserCredentials>,
+    /// Whether the descendants of the process run on after it has exited.
+    pub keeps_descendants: bool,
 }
 
 impl SpawnRequest {
@@ -89,6 +91,7 @@ impl SpawnRequest {
             namespaces: Vec::new(),
             intercept: None,
             user: None,
+            keeps_descendants: false,
         }
     }
 
@@ -133,6 +136,7 @@ impl SpawnRequest {
             is_directory_required: self.current_dir.is_some(),
             has_own_stderr: self.output != OutputPipes::Inherited,
             is_guard: false,
+            keeps_descendants: self.keeps_descendants,
             stops_at_exec: false,
             namespaces: self.namespaces.clone(),
             intercept: self.intercept.clone(),

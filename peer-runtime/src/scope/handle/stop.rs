@@ -5,7 +5,7 @@
 //! 1. The crashes that have begun run their course, and the peers become idle.
 //! 2. The scopes close, which fails all waits in them, and paused peers resume.
 //! 3. The peers stop in batches, in the reverse order of their starts.
-//! 4. Their hosts and ports are released.
+//! 4. The children that have outlived them are killed, and their hosts and ports are released.
 //!
 //! The directory is cleaned up later, when the verdict is known.
 //!
@@ -257,16 +257,27 @@ impl Scope {
         }
 
         for scope in scopes {
-            scope.release_after_stop(too_late).await;
+            scope.release_after_stop(survivors, too_late).await;
         }
     }
 
-    /// Waits for the starts in progress, and then releases the hosts and ports that no peer needs.
-    async fn release_after_stop(&self, too_late: &mut StopDeadlineFuture<'_>) {
+    /// Waits for the starts in progress, and then releases the children, hosts and ports that no
+    /// peer needs.
+    async fn release_after_stop(
+        &self,
+        survivors: Survivors,
+        too_late: &mut StopDeadlineFuture<'_>,
+    ) {
         // Any start that outlasts this deadline fails, because the scope has ended.
         let deadline = Deadline::after(SCOPE_END_TIMEOUT);
         let pending_starts = io_thread::within(deadline, self.0.peers.wait_for_pending_starts());
         run_until_deadline(too_late, pending_starts).await;
+
+        let spared_peers = match survivors {
+            Survivors::Excluded => self.needed_survivor_names(),
+            Survivors::Included => Vec::new(),
+        };
+        self.0.kept_children.end(&spared_peers).await;
 
         let peers = self.0.peers.all().into_iter();
         remove_hosts(peers.filter(|peer| peer.current().lifecycle.is_down())).await;

@@ -26,17 +26,24 @@ impl Supervisor {
         }
     }
 
-    /// Continues the processes that a pause has stopped, and answers the origin. A failure does not
-    /// keep the other processes from being continued; the answer has the last error.
+    /// Continues the processes that a pause has stopped, and answers the origin.
     pub(in crate::keeper) fn resume(
         &mut self,
         tag: ProcessTag,
         request_number: u32,
     ) -> io::Result<()> {
-        let subtree = self.find_subtree(tag);
-        let Some(child) = self.children.get_mut(&tag) else {
+        let errno = self.end_pause(tag);
+        if !self.children.contains_key(&tag) {
             return Ok(());
-        };
+        }
+        self.answer_request(tag, request_number, errno)
+    }
+
+    /// Continues the processes that a pause has stopped. A failure does not keep the other
+    /// processes from being continued. Returns the number of the last error.
+    pub(super) fn end_pause(&mut self, tag: ProcessTag) -> Option<i32> {
+        let subtree = self.find_subtree(tag);
+        let child = self.children.get_mut(&tag)?;
         // Cancel an unfinished pause. The origin no longer waits for its answer.
         child.pausing = None;
 
@@ -51,7 +58,7 @@ impl Supervisor {
         }
 
         child.paused.clear();
-        self.answer_request(tag, request_number, errno)
+        errno
     }
 
     /// Stops the child's processes that are still running, and answers the origin once all of them
