@@ -2,8 +2,10 @@
 
 mod bystanders;
 mod keeper;
+mod kept_children;
 mod leftovers;
 mod mounts;
+mod orphans;
 mod pid_namespaces;
 mod promises;
 mod reused_pids;

@@ -241,3 +241,22 @@ async fn only_a_unix_socket_with_a_path_is_reachable_even_in_a_cut(
     unix::UnixStream::connect(nodes[0].priv_dir()?.join("socket"))?;
     Ok(())
 }
+
+#[peer_test(nodes = 1, network, keep_children, strict)]
+async fn a_kept_child_holds_its_port_over_a_restart(nodes: Nodes) -> peer::Result {
+    #[remote]
+    fn pass_listener_to_child() -> peer::Result {
+        let listener = TcpListener::bind(("0.0.0.0", 7100))?;
+        std::process::Command::new("sleep")
+            .arg("1000")
+            .stdin(std::os::fd::OwnedFd::from(listener))
+            .spawn()?;
+        Ok(())
+    }
+
+    nodes[0].call(pass_listener_to_child, ()).await?;
+    nodes[0].restart().await?;
+    let error = nodes[0].call(pass_listener_to_child, ()).await.unwrap_err();
+    says(error, &["in use"]);
+    Ok(())
+}

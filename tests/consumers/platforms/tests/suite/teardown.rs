@@ -206,6 +206,29 @@ async fn a_child_with_its_own_session_ends_with_its_parent() -> peer::Result {
     Ok(())
 }
 
+#[peer_test(timetrap = "3m", strict)]
+async fn a_kept_child_outlives_its_parent() -> peer::Result {
+    let socket = priv_dir()?.join("s");
+    let listener = UnixListener::bind(&socket)?;
+    for end in ["kill", "signal", "stop"] {
+        let node = ct_peer!({ keep_children: true }).await?;
+        node.call(start_worker, (socket.clone(), false)).await?;
+        let (mut lifeline, _) = listener.accept()?;
+        lifeline.read_exact(&mut [0; "worker\n".len()])?;
+        match end {
+            "kill" => node.kill().await?,
+            "signal" => node.signal(peer::Signal::Term)?,
+            _ => node.stop().await?,
+        }
+        node.gone().await;
+
+        lifeline.set_nonblocking(true)?;
+        let read = lifeline.read(&mut [0]).map_err(|error| error.kind());
+        assert_eq!(read, Err(io::ErrorKind::WouldBlock), "{end}");
+    }
+    Ok(())
+}
+
 #[test]
 #[ignore = "killed by another test"]
 fn descendant() -> peer::Result {
