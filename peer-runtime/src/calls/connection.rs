@@ -563,7 +563,8 @@ pub(crate) async fn read_console(
     }
     peer.console.print(source, joiner.rest());
 
-    if drained >= MAX_DRAIN_BYTES {
+    // Kept children have a reader of their own.
+    if drained >= MAX_DRAIN_BYTES && !peer.identity.options.given.keep_children {
         peer.console.note(
             "a process that left the node's process group is still printing; its output is no \
              longer shown",

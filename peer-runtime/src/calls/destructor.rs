@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use peer_base::diag::file_lock::TestProcesses;
 use peer_base::util::timeouts::{BACKTRACE_TIMEOUT, DESTRUCTOR_TIMEOUT, Deadline};
 use peer_base::util::{interrupt, io_thread};
 use peer_inspect::Stacks;
@@ -112,7 +113,8 @@ async fn locate(process: &Arc<Incarnation>) -> Option<String> {
         let node = (process.identity.id(), address::local_pid(&process));
         let ask_node =
             |_name: &str| node_queries::fetch_stacks(&process, Deadline::after(BACKTRACE_TIMEOUT));
-        Stacks::sample(vec![node], ask_node).destructors()
+        let no_lock_waiters = TestProcesses::default();
+        Stacks::sample(vec![node], &no_lock_waiters, ask_node).destructors()
     });
     let traces = interrupt::within(BACKTRACE_TIMEOUT, inspection)
         .await?
