@@ -697,6 +697,9 @@ impl StartOptions {
     #[doc(alias = "orphans")]
     pub fn keep_children(mut self, keep_children: bool) -> Self {
         self.keep_children = keep_children;
+        if !keep_children {
+            self.turned_off.push("keep_children");
+        }
         self
     }
 

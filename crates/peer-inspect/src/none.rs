@@ -79,6 +79,11 @@ pub fn file_lock_waits(_: &TestProcesses) -> Vec<FileLockWait> {
     Vec::new()
 }
 
+/// Returns `false`, for the same reason.
+pub fn is_own_lock_awaited(_: &TestProcesses) -> bool {
+    false
+}
+
 /// A stand-in for the threads of a process at one moment. No function returns one.
 #[derive(Debug)]
 pub struct Sample(());

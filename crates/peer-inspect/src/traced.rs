@@ -40,7 +40,7 @@ mod unwind;
 
 pub use blocked::BlockedStack;
 pub use crash::{describe_crash, sample_crash};
-pub use file_locks::file_lock_waits;
+pub use file_locks::{file_lock_waits, is_own_lock_awaited};
 pub(crate) use handler::{
     DeliveredSignal, Handler, HandlerSearchResult, StackDepth, find_running_handler,
 };

@@ -90,7 +90,8 @@ impl NodeRuntime {
         });
 
         match backpressure {
-            Backpressure::Wait => self.out.flush(),
+            // What the sender does next, such as a reply on a socket, must not overtake its message.
+            Backpressure::Wait => self.out.flush_and_wait(),
             Backpressure::Ignore => self.out.flush_if_idle(),
         }
 

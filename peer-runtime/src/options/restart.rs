@@ -40,6 +40,11 @@ pub(crate) fn inherit_options(
     let ports = merge_ports(&new.ports, &written.ports)?;
     inherit_ip_variable(&mut new, &written, &current)?;
 
+    // Without the option, the next kill would end the children in silence.
+    if !new.turned_off.contains(&"keep_children") {
+        new.keep_children |= written.keep_children;
+    }
+
     Ok(StartOptions {
         host: written.host,
         longnames: written.longnames,

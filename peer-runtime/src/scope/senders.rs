@@ -3,6 +3,8 @@
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Weak};
 
+use peer_base::util::io_thread::{self, PendingFutures};
+use peer_base::util::timeouts::{CALL_TIMEOUT, Deadline};
 use peer_node::api::mailbox::{CatchUpFuture, MessageSenders};
 
 use super::peers::ScopePeers;
@@ -23,17 +25,23 @@ impl MessageSenders for ScopeSenders {
     /// Any node of this process can send to an address. But only the hosts of the scope's own nodes
     /// are asked, so that another test's broken host does not delay this one.
     fn catch_up(&self) -> CatchUpFuture {
-        let all_peers = route::current_incarnations();
+        let mut all_nodes = route::current_incarnations();
+        all_nodes.retain(|peer| peer.identity.is_node());
+
+        let mut from_hosts: PendingFutures<()> = Vec::new();
         let scopes = self.0.iter().filter_map(Weak::upgrade);
-        let mut on_other_hosts: Vec<_> = scopes.flat_map(|peers| peers.running_nodes()).collect();
-        on_other_hosts.retain(|node| !node.process.is_local());
+        for node in scopes.flat_map(|peers| peers.running_nodes()) {
+            if !node.process.is_local() {
+                from_hosts.push(Box::pin(async move { catch_up::with_output(&node).await }));
+            }
+        }
 
         Box::pin(async move {
-            let all_peers: Vec<_> = all_peers.iter().map(Arc::as_ref).collect();
-            catch_up::with_arrived_input(&all_peers).await;
-            for node in &on_other_hosts {
-                catch_up::with_output(node).await;
-            }
+            let all_nodes: Vec<_> = all_nodes.iter().map(Arc::as_ref).collect();
+            let arrived = catch_up::with_arrived_input(&all_nodes);
+            io_thread::within(Deadline::after(CALL_TIMEOUT), arrived).await;
+
+            while io_thread::next_completed(&mut from_hosts).await.is_some() {}
         })
     }
 }

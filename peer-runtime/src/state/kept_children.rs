@@ -5,16 +5,20 @@
 
 use std::sync::Arc;
 
+use peer_base::diag::node_id::NodeId;
+use peer_base::os::processes;
 use peer_base::util::mutex::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+
+use super::incarnation::Incarnation;
 
 #[derive(Default)]
 pub struct KeptChildren(Mutex<Vec<ChildrenOfProcess>>);
 
 /// The descendants of one process of a peer.
 pub(crate) struct ChildrenOfProcess {
-    pub(crate) peer_name: Arc<str>,
+    pub(crate) parent: Arc<Incarnation>,
     /// Dropping it makes `watcher` kill the descendants.
     pub(crate) keep_alive: oneshot::Sender<()>,
     /// The task that reads their output. It finishes when they are gone.
@@ -26,6 +30,24 @@ impl KeptChildren {
         let mut entries = self.0.lock();
         entries.retain(|entry| !entry.watcher.is_finished());
         entries.push(children);
+    }
+
+    /// Returns the pid of each child that is still running, with its peer.
+    pub(crate) fn pids(&self) -> Vec<(NodeId, u32)> {
+        let parents: Vec<_> = self
+            .0
+            .lock()
+            .iter()
+            .map(|entry| Arc::clone(&entry.parent))
+            .collect();
+
+        let mut children = Vec::new();
+        for parent in parents {
+            for pid in processes::all_pids().filter(|pid| parent.process.shares_tag_with(*pid)) {
+                children.push((parent.identity.id(), pid));
+            }
+        }
+        children
     }
 
     /// Kills the children of all peers but the `spared_peers`, and waits until they are gone.
@@ -46,7 +68,7 @@ impl KeptChildren {
         let mut entries = self.0.lock();
         let (spared, taken) = entries
             .drain(..)
-            .partition(|entry| spared_peers.contains(&entry.peer_name));
+            .partition(|entry| spared_peers.contains(&entry.parent.identity.name));
         *entries = spared;
         taken
     }

@@ -164,7 +164,7 @@ pub enum Warning {
     /// - An abandoned call kept its object for 5 s after the drop of the last handle.
     Object,
     /// [`signal`](crate::Peer::signal) ended only the process of a peer, and this library then
-    /// killed children that would have run on. So the test could not see what they hold, such as an
+    /// killed children that had not followed it. So the test could not see what they hold, such as an
     /// inherited lock. Use the option [`keep_children`](crate::StartOptions::keep_children), or end
     /// the peer with `kill` or `stop`. A child that counts as a [`Leak`](Self::Leak) has that kind.
     Orphan,

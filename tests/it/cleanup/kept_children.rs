@@ -1,5 +1,7 @@
 //! The option `keep_children`: descendants outlive their peer, but not the test.
 
+use std::os::unix::process::CommandExt;
+
 use peer::prelude::*;
 use support::daemons::{start_child, start_daemon};
 use support::nodes::{halt_with, is_stopped, never_return};
@@ -108,6 +110,46 @@ async fn a_kept_child_can_print_after_a_restart() -> peer::Result {
     release(&go);
     until("the child's last step", async || done.exists()).await;
     assert_eq!(program.output(), ["up"]);
+    Ok(())
+}
+
+#[peer_test(strict)]
+async fn a_paused_child_with_its_own_process_group_gets_no_hangup() -> peer::Result {
+    let start_in_own_group = || {
+        let mut sleep = std::process::Command::new("sleep");
+        peer::ok(sleep.arg("1000").process_group(0).spawn()?.id())
+    };
+
+    for uses_signal in [false, true] {
+        let node = ct_peer!(keeping()).await?;
+        let child = node.call(start_in_own_group, ()).await?;
+        node.pause().await?;
+        if uses_signal {
+            node.signal(Signal::Kill)?;
+        } else {
+            node.kill().await?;
+        }
+
+        node.gone().await;
+        assert!(
+            !is_gone(child) && !is_stopped(child),
+            "signal: {uses_signal}"
+        );
+    }
+    Ok(())
+}
+
+#[peer_test(nodes = 1, keep_children, strict)]
+async fn a_restart_with_other_options_still_keeps_children(nodes: Nodes) -> peer::Result {
+    nodes[0].restart_with(["--again"]).await?;
+    let kept = nodes[0].call(start_child, ()).await?;
+
+    nodes[0]
+        .restart_with(StartOptions::new().keep_children(false))
+        .await?;
+    let ended = nodes[0].call(start_child, ()).await?;
+    nodes[0].kill().await?;
+    assert!(!is_gone(kept) && is_gone(ended));
     Ok(())
 }
 

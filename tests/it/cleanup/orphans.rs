@@ -82,6 +82,18 @@ async fn children_that_end_with_their_parent_are_silent() -> peer::Result {
 }
 
 #[peer_test(strict)]
+async fn the_children_of_a_paused_parent_can_follow_it() -> peer::Result {
+    let script = "mkfifo pipe; (read -r _ <pipe) & exec 3>pipe; echo up; wait";
+    let options = sh(script, []).own_dir(true).ready(Ready::Line("up"));
+    let program = ct_peer!(patient(options)).await?;
+
+    program.pause().await?;
+    program.signal(Signal::Kill)?;
+    assert_eq!(gone(&program).await, Reason::Killed(9));
+    Ok(())
+}
+
+#[peer_test(strict)]
 async fn other_ends_are_silent_even_after_a_signal() -> peer::Result {
     for end in ["kill", "stop", "restart", "test"] {
         let script = "trap '' HUP; sleep 1000 & echo up; wait";

@@ -111,6 +111,14 @@ fn the_timetrap_shows_the_wait_of_the_test_itself() {
 }
 
 #[peer_test]
+fn a_kept_child_is_named_as_the_child_of_its_peer() {
+    let report = Report::of(&mut under_libtest!("orphan_holds"));
+    report.assert_line(&format!(
+        "a lock on `store.lock`, which a child of `nodes[0]`{ANY}sleep"
+    ));
+}
+
+#[peer_test]
 fn the_waits_of_a_program_and_of_a_child_are_listed() {
     installed("flock", "util-linux");
     let report = Report::of(&mut under_libtest!("programs_wait"));
@@ -156,4 +164,5 @@ fn a_cycle_is_no_proof_if_the_test_has_not_timed_out() {
     let report = Report::of(&mut under_libtest!("cycle_beside_wrong_value"));
     assert_ne!(report.class, "proof", "{}", report.text);
     report.assert_no_deadlock();
+    report.assert_line("waits for a lock on");
 }

@@ -9,6 +9,8 @@ use crate::diag::node_id::NodeId;
 pub struct TestProcesses {
     /// The peers on this machine with their pids, including the paused ones.
     pub peers: Vec<(NodeId, u32)>,
+    /// The processes that have outlived a peer, each with that peer.
+    pub orphans: Vec<(NodeId, u32)>,
     /// Whether this process runs the test. Otherwise it only owns shared peers.
     pub runs_test: bool,
 }

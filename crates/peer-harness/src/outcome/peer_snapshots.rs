@@ -50,6 +50,8 @@ pub(crate) struct PeerSnapshots {
     /// Peers that other tests have started, and that this test may depend on. Their stacks are not
     /// captured.
     pub(crate) shared: Vec<PeerSnapshot>,
+    /// The processes that have outlived their peers, because of the option `keep_children`.
+    pub(crate) kept_children: Vec<(NodeId, u32)>,
     /// The long-lasting faults that were injected before the attempt ended.
     pub(crate) fault_bands: Vec<BandSpan>,
     /// The stacks of the peers that were still running, if the test failed.
@@ -150,6 +152,7 @@ impl PeerSnapshots {
             labels: scope.labels(),
             of_groups,
             shared: scope.shared_peer_snapshots(),
+            kept_children: scope.kept_children_pids(),
             fault_bands: scope.fault_bands(),
             ..Self::default()
         }
@@ -331,6 +334,7 @@ impl PeerSnapshots {
             .filter_map(|peer| Some((peer.id(), peer.local_pid()?)));
         let lock_users = TestProcesses {
             peers: local_peers.collect(),
+            orphans: self.kept_children.clone(),
             runs_test: !runner::is_fixture_process(),
         };
         Stacks::sample(processes.collect(), &lock_users, query_node)

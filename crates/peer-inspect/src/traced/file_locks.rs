@@ -46,14 +46,30 @@ pub fn file_lock_waits(test: &TestProcesses) -> Vec<FileLockWait> {
     lockers.into_iter().map(|locker| locker.wait).collect()
 }
 
-/// Like [`file_lock_waits`], with the details that the search for deadlocks needs.
-pub(super) fn find_blocked_lockers(test: &TestProcesses) -> Vec<BlockedLocker> {
-    let processes = &KnownProcesses::read(test);
+/// Whether a peer or a descendant waits for a file on which this process has a lock. Unlike
+/// [`file_lock_waits`], it reads nothing of other processes, and so suits a test that may still pass.
+pub fn is_own_lock_awaited(test: &TestProcesses) -> bool {
+    let own_pid = std::process::id();
+    let processes = KnownProcesses::read(test);
+    let threads = read_locking_threads(processes.pids().filter(|pid| *pid != own_pid));
+
+    let has_lock = |descriptor| !read_locks_of_descriptor(own_pid, descriptor, &threads).is_empty();
+    !threads.is_empty() && ProcDir::Own.descriptors().into_iter().any(has_lock)
+}
+
+fn read_locking_threads(pids: impl Iterator<Item = u32>) -> Vec<LockingThread> {
     let mut threads = Vec::new();
-    for pid in processes.pids() {
+    for pid in pids {
         let tids = ProcDir::for_pid(pid).threads();
         threads.extend(tids.filter_map(|tid| LockingThread::read(pid, tid)));
     }
+    threads
+}
+
+/// Like [`file_lock_waits`], with the details that the search for deadlocks needs.
+pub(super) fn find_blocked_lockers(test: &TestProcesses) -> Vec<BlockedLocker> {
+    let processes = &KnownProcesses::read(test);
+    let threads = read_locking_threads(processes.pids());
     if threads.is_empty() {
         return Vec::new();
     }

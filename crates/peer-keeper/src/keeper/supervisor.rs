@@ -314,6 +314,9 @@ impl Supervisor {
             && let Some(child) = self.children.get_mut(&tag)
         {
             child.signals_from_test.insert(signal_number);
+            if signal == Signal::KILL {
+                self.resume_descendants(tag, pid);
+            }
         }
 
         // The signal may end a process, so first record what can be found only through it.

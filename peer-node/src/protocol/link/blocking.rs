@@ -171,6 +171,15 @@ impl ControlWriter {
         self.send_if_idle(state);
     }
 
+    /// Returns once the bytes that are queued now have been written, by this thread or another.
+    pub(crate) fn flush_and_wait(&self) {
+        let mut state = self.state.lock();
+        while state.is_sending {
+            state = self.wait_idle(state);
+        }
+        self.send_if_idle(state);
+    }
+
     /// Sends the queue, unless another thread is sending. Unlike [`flush`](Self::flush), it never
     /// waits for another thread.
     pub(crate) fn flush_if_idle(&self) {

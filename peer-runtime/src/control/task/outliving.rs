@@ -90,7 +90,7 @@ pub(super) fn watch_descendants(
     let readers = spawn_readers(peer, pipes, &are_gone_rx);
     let (keep_alive, released) = oneshot::channel();
 
-    let peer_name = Arc::clone(&peer.identity.name);
+    let parent = Arc::clone(peer);
     let peer = Arc::clone(peer);
     let watcher = io_thread::spawn(async move {
         tokio::select! {
@@ -109,7 +109,7 @@ pub(super) fn watch_descendants(
     });
 
     ChildrenOfProcess {
-        peer_name,
+        parent,
         keep_alive,
         watcher,
     }

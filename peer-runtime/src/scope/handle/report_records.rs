@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use peer_base::diag::file_lock::{FileLockWait, LockProcess, TestProcesses};
+use peer_base::diag::node_id::NodeId;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::sort;
 use peer_report::facts::labels::Labels;
@@ -122,12 +123,24 @@ impl Scope {
             }
         }
 
-        let mut waits = peer_inspect::file_lock_waits(&TestProcesses {
+        let processes = TestProcesses {
             peers,
+            orphans: self.kept_children_pids(),
             runs_test: true,
-        });
-        waits.retain(|wait| wait.lock.holders.contains(&LockProcess::Test));
+        };
+        let mut waits = Vec::new();
+        if peer_inspect::is_own_lock_awaited(&processes) {
+            waits = peer_inspect::file_lock_waits(&processes);
+            waits.retain(|wait| wait.lock.holders.contains(&LockProcess::Test));
+        }
         *self.0.records.waits_for_own_locks.lock() = Some((Instant::now(), waits));
+    }
+
+    /// Returns the processes that have outlived the peers of this scope and of its groups.
+    pub fn kept_children_pids(&self) -> Vec<(NodeId, u32)> {
+        self.self_and_enclosing()
+            .flat_map(|scope| scope.0.kept_children.pids())
+            .collect()
     }
 
     /// The waits for the file locks of this process that were recorded when the test failed.

@@ -47,3 +47,41 @@ async fn a_receive_without_a_wait_finds_the_message_before_a_reply() -> peer::Re
     }
     Ok(())
 }
+
+#[peer_test(nodes = 1, strict)]
+async fn a_message_does_not_stay_behind_the_write_of_another_thread(nodes: Nodes) -> peer::Result {
+    let send_large_messages = |to: Address<String>| {
+        for _ in 0..10 {
+            to.send("x".repeat(4 << 20));
+        }
+    };
+    let reply_after_message = |test: SocketAddr, to: Address<()>| {
+        let mut connection = TcpStream::connect(test)?;
+        while connection.read(&mut [0])? > 0 {
+            to.send(());
+            connection.write_all(&[0])?;
+        }
+        peer::ok(())
+    };
+
+    let small = mailbox::<()>("small");
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    nodes[0].cast(
+        reply_after_message,
+        (listener.local_addr()?, small.address()),
+    );
+    let (mut client, _) = listener.accept()?;
+    client.set_read_timeout(Some(DEADLINE))?;
+
+    let large = mailbox::<String>("large");
+    nodes[0].cast(send_large_messages, (large.address(),));
+    let mut large_count = 0;
+    while large_count < 10 {
+        client.write_all(&[0])?;
+        client.read_exact(&mut [0])?;
+        small.recv_within(Duration::ZERO).await?;
+
+        large_count += usize::from(large.recv_within(Duration::ZERO).await.is_ok());
+    }
+    Ok(())
+}

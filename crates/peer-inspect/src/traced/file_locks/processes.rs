@@ -26,6 +26,9 @@ impl KnownProcesses {
             roles.insert(*pid, Role::Peer(node.clone()));
             parents.push((node, *pid));
         }
+        for (node, pid) in &test.orphans {
+            roles.insert(*pid, Role::Descendant(node.clone()));
+        }
         if roles.is_empty() {
             return Self(roles);
         }

@@ -338,7 +338,11 @@ impl Inspection {
             .iter()
             .filter(|watched| !watched.sample.may_run_user_code())
             .count();
+
+        let task_count = read.len();
         read.retain(|watched| watched.sample.is_running || !watched.sample.branches.is_empty());
+        // The task of a library is no actor, but it may hold a file lock.
+        self.has_hidden_work |= read.len() < task_count;
         read
     }
 

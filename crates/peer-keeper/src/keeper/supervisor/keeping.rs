@@ -22,6 +22,7 @@ impl Supervisor {
         let Some(child_pid) = self.unreaped_pid(tag) else {
             return;
         };
+        self.resume_descendants(tag, node_pid);
         // The search also records what can be found only through the child.
         let subtree = self.find_subtree(tag);
         // Kill a wrapper command first, so that it cannot react to the end of its node.

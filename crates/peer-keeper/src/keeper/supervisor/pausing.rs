@@ -61,6 +61,31 @@ impl Supervisor {
         errno
     }
 
+    /// Continues the paused descendants of a child, before a kill of only that child and of its node
+    /// `node_pid`. They could otherwise not follow their parent. And the kernel would send SIGHUP to
+    /// those with a process group of their own.
+    pub(super) fn resume_descendants(&mut self, tag: ProcessTag, node_pid: u32) {
+        if self
+            .children
+            .get(&tag)
+            .is_none_or(|child| child.paused.is_empty())
+        {
+            return;
+        }
+        let subtree = self.find_subtree(tag);
+        let Some(child) = self.children.get_mut(&tag) else {
+            return;
+        };
+
+        for process in &subtree {
+            let is_victim = [child.pid, node_pid].contains(&process.stat.pid);
+            if !is_victim && child.paused.remove(&process.key()) {
+                // The error has no receiver.
+                let _ = signal_unless_gone(process, Signal::CONT);
+            }
+        }
+    }
+
     /// Stops the child's processes that are still running, and answers the origin once all of them
     /// are stopped. It is called repeatedly, because SIGSTOP takes effect with a delay, in which a
     /// process may fork. An error or the deadline ends the pause early.

@@ -57,6 +57,9 @@ struct TrackedPeer {
     /// The peer's pid, which is also the id of the peer's session.
     pid: u32,
     start_time: Option<u64>,
+    /// Whether a search has found neither the peer nor a member of its session. Any later session
+    /// with that id belongs to a stranger.
+    is_session_over: bool,
     /// `None` if the peer shares the standard error of its origin, or has closed its own.
     stderr: Option<StderrPipe>,
 }
@@ -107,6 +110,7 @@ impl OrphanTracker {
         let peer = TrackedPeer {
             pid,
             start_time: ProcessTableEntry::read(pid).map(|peer| peer.start_time),
+            is_session_over: false,
             stderr: stderr.and_then(StderrPipe::hold),
         };
         self.peers.insert(tag, peer);
@@ -218,6 +222,12 @@ impl OrphanTracker {
         self.inherit_tags();
         for peer in self.peers.values_mut() {
             peer.release_closed_stderr();
+
+            let uses_id =
+                |known: &KnownProcess| [known.stat.pid, known.stat.session].contains(&peer.pid);
+            if !self.known.values().any(uses_id) {
+                peer.is_session_over = true;
+            }
         }
         self.last_search = Instant::now();
     }
@@ -271,7 +281,9 @@ impl OrphanTracker {
             ProcessTableEntry::read(peer.pid)
                 .is_some_and(|current| Some(current.start_time) != peer.start_time)
         };
-        self.find_peer(|peer| peer.pid == process.session && !is_reused(peer))
+        self.find_peer(|peer| {
+            peer.pid == process.session && !peer.is_session_over && !is_reused(peer)
+        })
     }
 
     fn tag_of_environment(&self, process: &ProcessTableEntry) -> Option<ProcessTag> {
