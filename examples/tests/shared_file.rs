@@ -32,6 +32,8 @@ async fn only_one_process_has_the_lock(nodes: Nodes) -> peer::Result {
         .try_hold_all(path, async |_, path| lock(path).await)
         .await;
     assert_eq!(locks.iter().flatten().count(), 1);
+    let mut errors = locks.iter().filter_map(|lock| lock.as_ref().err());
+    assert!(errors.all(peer::Error::is_returned));
     Ok(())
 }
 

@@ -502,7 +502,7 @@ impl Error {
     #[doc(alias = "noconnection")]
     pub fn is_noconnection(&self) -> bool {
         matches!(
-            self.watched_details().kind,
+            self.watched_refusal(),
             DetailedKind::NoConnection(_)
                 | DetailedKind::NoProcess(_)
                 | DetailedKind::Barrier(BarrierBreakCause::Ended)
@@ -513,7 +513,7 @@ impl Error {
     /// [`is_noconnection`](Self::is_noconnection) is then true, too. OTP's `noproc`.
     #[doc(alias = "noproc")]
     pub fn is_noproc(&self) -> bool {
-        matches!(self.watched_details().kind, DetailedKind::NoProcess(_))
+        matches!(self.watched_refusal(), DetailedKind::NoProcess(_))
     }
 
     /// Whether this is the error of a call that was never sent, so that its function has certainly

@@ -496,7 +496,15 @@ impl UntypedCall {
 
         let error = match &self.object {
             Some((object, ObjectRole::Borrow | ObjectRole::Release)) => {
-                object.explain_loss(error, self.operation())
+                let mut error = object.explain_loss(error, self.operation());
+                let is_by_test =
+                    self.peer.lifecycle.has_end_attempt() && self.caller != CallerKind::Library;
+                // A call from before the restart has a warning of its own.
+                if is_old_handle && is_by_test && self.overtaken_by.is_none() {
+                    let warning = not_run::warn_of_old_handle(&self.peer, &self.name, &mut error);
+                    object.old_handle_warnings.lock().push(warning);
+                }
+                error
             }
             Some((_, ObjectRole::Make)) | None => error,
         };

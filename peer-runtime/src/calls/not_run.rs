@@ -40,6 +40,26 @@ pub(super) fn warn_if_refused(
         return;
     }
 
+    warn_of_refusal(peer, name, error, check);
+}
+
+/// Warns of the `error` of a call on an object that the test's own restart has ended. Unlike a node
+/// that is down, the restarted node looks as if it could run the call.
+pub(super) fn warn_of_old_handle(
+    peer: &Incarnation,
+    name: &CallName,
+    error: &mut Error,
+) -> PendingWarning {
+    warn_of_refusal(peer, name, error, Some("is_noconnection()"))
+}
+
+/// With a `check`, the test can withdraw the warning by asking `error` for its kind.
+fn warn_of_refusal(
+    peer: &Incarnation,
+    name: &CallName,
+    error: &mut Error,
+    check: Option<&'static str>,
+) -> PendingWarning {
     let refused = CallWarning::Refused {
         call: name.with_location(),
         problem: one_line(&error.unwatched_text()),
@@ -48,8 +68,9 @@ pub(super) fn warn_if_refused(
     };
     let warning = warn(peer, refused);
     if check.is_some() {
-        error.add_watcher(Arc::new(ExpectedRefusal(warning)));
+        error.add_watcher(Arc::new(ExpectedRefusal(warning.clone())));
     }
+    warning
 }
 
 /// Withdraws the warning about a refusal when the test asks for the kind of its error.

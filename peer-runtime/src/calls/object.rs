@@ -19,6 +19,7 @@ use crate::state::dropped_object::{DroppedObject, ObjectUsage};
 use crate::state::handle::PeerHandle;
 use crate::state::incarnation::Incarnation;
 use crate::state::peer_state::PeerState;
+use crate::verdicts::pending_warning::PendingWarning;
 
 /// A closure for an object, with its arguments. It does not say which object.
 #[derive(Clone)]
@@ -51,6 +52,8 @@ pub(crate) struct HeldObject {
     pub(super) was_made: AtomicBool,
     /// Set when `hold_all` has returned the handle.
     pub(super) hand_over: OnceLock<HandOver>,
+    /// The warnings about calls on the object after a restart of its node.
+    pub(super) old_handle_warnings: Mutex<Vec<PendingWarning>>,
 }
 
 impl HeldObject {
@@ -70,6 +73,7 @@ impl HeldObject {
             last_sent: Mutex::new(None),
             was_made: AtomicBool::new(false),
             hand_over: OnceLock::new(),
+            old_handle_warnings: Mutex::default(),
         })
     }
 
@@ -99,6 +103,13 @@ impl HeldObject {
     /// Whether a restart has replaced the object's process.
     pub(super) fn has_restarted(&self) -> bool {
         !Arc::ptr_eq(&self.handle.current(), &self.process)
+    }
+
+    /// Records that the test makes the object again, and so knows why its calls have failed.
+    pub(crate) fn record_replacement(&self) {
+        for warning in self.old_handle_warnings.lock().drain(..) {
+            warning.withdraw();
+        }
     }
 
     /// Rewrites the error of a call whose node is down, so that it says what became of the object.

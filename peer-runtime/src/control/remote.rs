@@ -212,6 +212,7 @@ impl<T: 'static> Remote<T> {
     /// # Errors
     /// The same as [`Peer::hold`].
     pub fn hold_again(&self) -> Call<Self> {
+        self.object.record_replacement();
         Self::make(&self.peer(), self.object.maker.clone())
     }
 

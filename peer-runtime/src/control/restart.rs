@@ -68,9 +68,9 @@ impl Peer {
     /// `longnames`, `on`, `network`, `current_dir`, `own_dir`, `own_tmp`, `user`, `clock`,
     /// `clock_at`, `disk`, `fillable`, `incremental_syncs`, the variable `PEER_IP`, and the host
     /// that a wrapper command such as `ssh` connects to. `ports` can add new port names, but cannot
-    /// change a number. `ready` and the executable (`exec`, `program` or `erlang`, with its
-    /// `release`) also keep their values if omitted, but they can be changed. Any other option that
-    /// is omitted has its default.
+    /// change a number. `ready`, `keep_children` and the executable (`exec`, `program` or `erlang`,
+    /// with its `release`) also keep their values if omitted, but they can be changed. Any other
+    /// option that is omitted has its default.
     ///
     /// [`files`](StartOptions::files) only adds new files. It does not overwrite existing files,
     /// and does not restore files that the peer has deleted.

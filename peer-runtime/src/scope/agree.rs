@@ -81,7 +81,15 @@ impl Agreement {
                 }
                 Ok(answer)
             }
-            Ok((Err(error),)) => Err(error.note(&format!("`agree` at {caller} ended when {log}"))),
+            Ok((Err(error),)) => {
+                let mut note = format!("`agree` at {caller} ended when {log}");
+                if let DetailedKind::NoConnection(_) | DetailedKind::NoProcess(_) =
+                    error.unwatched_kind()
+                {
+                    note.push_str("; to leave a node out, ask a slice such as `objects[1..]`");
+                }
+                Err(error.note(&note))
+            }
             Err(timeout) if log.is_waiting() => Err(timeout.note(&format!("at the end, {log}"))),
             Err(timeout) => Err(timeout),
         }

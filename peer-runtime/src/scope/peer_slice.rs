@@ -120,6 +120,9 @@ pub trait PeerSlice: sealed::Peers {
     ///         .try_hold_all(address, async |_, address| Ok(TcpListener::bind(address)?))
     ///         .await;
     ///     assert_eq!(listeners.iter().flatten().count(), 1);
+    ///     // A loser that has panicked or timed out has another kind of error.
+    ///     let mut errors = listeners.iter().filter_map(|result| result.as_ref().err());
+    ///     assert!(errors.all(peer::Error::is_returned));
     ///     Ok(())
     /// }
     /// ```

@@ -202,6 +202,10 @@ impl LifecycleState {
         *self.last_end_attempt.lock() = Some((operation, Moment::now()));
     }
 
+    pub(crate) fn has_end_attempt(&self) -> bool {
+        self.last_end_attempt.lock().is_some()
+    }
+
     /// Returns the method with which the thread of `moment` has since tried to end the process.
     pub(crate) fn end_attempt_since(&self, moment: Moment) -> Option<&'static str> {
         let (operation, attempted) = (*self.last_end_attempt.lock())?;

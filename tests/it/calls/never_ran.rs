@@ -46,6 +46,25 @@ fn another_refusal_warns_if_any_error_would_do() {
     assert_warns("misspells_a_name", &["store::opne", "`is_undef()`"]);
     assert_warns("sends_too_much", &["frame_limit", "`is_too_large()`"]);
     assert_warns("uses_a_released_object", &["has been released"]);
+    assert_warns(
+        "uses_an_object_from_before_a_restart",
+        &["has restarted", "hold_again()"],
+    );
+}
+
+#[peer_test(nodes = 1, strict)]
+async fn a_test_can_notice_that_a_restart_has_ended_its_object(nodes: Nodes) -> peer::Result {
+    let mut numbers = nodes.hold_all((), async |_, ()| Ok(1)).await?;
+    numbers.extend(nodes.hold_all((), async |_, ()| Ok(2)).await?);
+    nodes[0].restart().await?;
+
+    let error = numbers[0].with((), async |n, ()| *n).await.unwrap_err();
+    assert!(error.is_noconnection());
+
+    assert!(numbers[1].with((), async |n, ()| *n).await.is_err());
+    let again = numbers[1].hold_again().await?;
+    assert_eq!(again.with((), async |n, ()| *n).await?, 2);
+    Ok(())
 }
 
 #[peer_test(strict)]

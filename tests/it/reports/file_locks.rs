@@ -157,6 +157,7 @@ fn a_cycle_is_no_proof_if_another_thread_may_release_a_lock() {
     let report = Report::of(&mut under_libtest!("cycle_beside_other_thread"));
     assert_eq!(report.class, "path", "{}", report.text);
     report.assert_line("`0.lock`, which `nodes[0]` holds");
+    report.assert_line("may have a deadlock with");
 }
 
 #[peer_test]

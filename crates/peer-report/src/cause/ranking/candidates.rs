@@ -29,9 +29,13 @@ pub(super) fn find(evidence: &Evidence, listed: &[&Finding]) -> Vec<Finding> {
 
     let mut candidates: Vec<Finding> = Vec::new();
     for finding in cycles.chain(chains) {
+        // A path shows one wait for a file lock, but not that it is part of a cycle.
+        let is_lock_cycle = matches!(&finding, Finding::Cycle(cycle) if cycle.has_file_lock());
         let is_shown = finding.parties().first().is_some_and(|first_party| {
-            let mut earlier_findings = listed.iter().copied().chain(&candidates);
-            earlier_findings.any(|earlier| earlier.shows_party(first_party))
+            let earlier_findings = listed.iter().copied().chain(&candidates);
+            earlier_findings
+                .filter(|earlier| !is_lock_cycle || matches!(earlier, Finding::Cycle(_)))
+                .any(|earlier| earlier.shows_party(first_party))
         });
         if !is_shown {
             candidates.push(finding);
