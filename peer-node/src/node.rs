@@ -36,6 +36,7 @@ mod halt;
 mod hook;
 mod input;
 mod lead;
+mod local_executor;
 mod local_threads;
 mod objects;
 mod reply;

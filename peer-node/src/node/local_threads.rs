@@ -18,7 +18,7 @@ use peer_base::util::threads;
 use tokio::sync::mpsc;
 use tokio::task::LocalSet;
 
-use super::async_runtime;
+use super::{async_runtime, local_executor};
 
 /// If this many threads are in use, further leases share them.
 const MAX_THREADS: usize = 256;
@@ -79,10 +79,8 @@ impl LocalThread {
 
         let run_jobs = move || {
             os::install_signal_stack();
-            // Inside the runtime's own `block_on`, tokio would forbid the user's code to block, and
-            // to run or drop another runtime, as synchronous clients do.
             let _entered = runtime.enter();
-            threads::block_on(serve(queue));
+            local_executor::run(serve(queue));
         };
         threads::spawn_for_calls("peer-closure", run_jobs).map_err(|error| {
             format!("the node cannot start a thread for the call: {error}; see `ulimit -u`")

@@ -126,9 +126,12 @@ pub(super) fn warn_if_hindered(
         return;
     };
 
+    // A call that is answered after all may only have been slow, like the one before it. And a
+    // condition may drop its own calls, and succeed in a later attempt.
+    let is_excused_by_answer = matches!(hindrance, CallWarning::AfterLateResult { .. })
+        || caller == CallerKind::PolledCondition;
     let warning = warn(peer, hindrance);
-    // A condition may also drop its own calls, and succeed in a later attempt.
-    if caller == CallerKind::PolledCondition {
+    if is_excused_by_answer {
         peer.link.calls.withdraw_on_answer(seq, warning);
     }
 }

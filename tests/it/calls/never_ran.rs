@@ -171,6 +171,23 @@ async fn time_outs_that_the_system_causes_are_ordinary(nodes: Nodes) -> peer::Re
 }
 
 #[peer_test(nodes = 1, strict)]
+async fn calls_that_are_only_slower_than_their_limit_are_ordinary(nodes: Nodes) -> peer::Result {
+    let done = mailbox("done");
+    let wait_for_go = async |done: peer::Address<()>| {
+        mailbox::<()>("go").recv_within(DEADLINE).await.unwrap();
+        done.send(());
+    };
+
+    for _ in 0..3 {
+        let call = nodes[0].call(wait_for_go, (done.address(),));
+        assert!(call.timeout(SHORT).await.unwrap_err().is_timeout());
+        nodes[0].send("go", ());
+        done.recv_within(DEADLINE).await?;
+    }
+    Ok(())
+}
+
+#[peer_test(nodes = 1, strict)]
 async fn a_condition_may_give_up_calls_until_one_succeeds(nodes: Nodes) -> peer::Result {
     let is_open = nodes[0].hold(false, async |is_open| Ok(is_open)).await?;
     let pass = async |is_open: &mut bool, ()| {

@@ -165,5 +165,5 @@ fn a_cycle_is_no_proof_if_the_test_has_not_timed_out() {
     let report = Report::of(&mut under_libtest!("cycle_beside_wrong_value"));
     assert_ne!(report.class, "proof", "{}", report.text);
     report.assert_no_deadlock();
-    report.assert_line("waits for a lock on");
+    report.assert_line("`nodes[0]` waits for a lock on `1.lock`");
 }
