@@ -59,7 +59,7 @@ async fn main() -> peer::Result {
     let reason = victim.gone().await;
     screen.print_step("kill", &format!("{}: {reason}", victim.node()));
 
-    members.remove(2);
+    drop(members.remove(2));
     let views = wait_until_each_sees(&members, 3).await?;
     screen.print_step("detect", "the other three declare it dead");
     screen.print_views(&nodes, &views);

@@ -42,9 +42,9 @@ async fn a_kill_leaves_the_lock_behind(nodes: Nodes) -> peer::Result {
     let path = priv_dir()?.join("store.lock");
     let held = nodes[0].hold(path.clone(), lock).await?;
 
-    let work = held.with((), async |_, ()| {
+    let work = held.with((), async |lock, ()| {
         loop {
-            std::thread::sleep(Duration::from_millis(10)); // use the store here
+            fs::write(&lock.0, "in use").unwrap();
         }
     });
     let working = work.begin().await?;

@@ -78,7 +78,8 @@ const LATE_PRINTER: &str = r#"
 async fn a_kept_child_can_print() -> peer::Result {
     for separate_stderr in [false, true] {
         let folder = Folder::new();
-        let (go, done) = (folder.fifo("go"), folder.path("done"));
+        let go = folder.fifo("go");
+        let done = folder.path("done");
         let options = sh(LATE_PRINTER, [utf8(&go), utf8(&done)])
             .keep_children(true)
             .separate_stderr(separate_stderr)
@@ -99,7 +100,8 @@ async fn a_kept_child_can_print() -> peer::Result {
 #[peer_test(strict)]
 async fn a_kept_child_can_print_after_a_restart() -> peer::Result {
     let folder = Folder::new();
-    let (go, done) = (folder.fifo("go"), folder.path("done"));
+    let go = folder.fifo("go");
+    let done = folder.path("done");
     let options = sh(LATE_PRINTER, [utf8(&go), utf8(&done)])
         .keep_children(true)
         .ready(Ready::Line("up"));
