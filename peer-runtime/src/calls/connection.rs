@@ -14,6 +14,7 @@ use std::os::fd::OwnedFd;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
@@ -365,14 +366,15 @@ pub(crate) fn complete_call(peer: &Incarnation, seq: u64, answer: CallAnswer) {
         );
     }
 
-    if let Some(warning) = &call.warning {
-        warning.withdraw();
+    if let Some(action) = call.on_answer.take() {
+        action();
     }
     let has_succeeded = matches!(&answer, CallAnswer::Reply(result) if !value::is_err(result));
+    let late_results = &peer.link.late_results;
     if has_succeeded && call.was_given_up() {
-        peer.link.late_results.record_late(&call.name);
-    } else {
-        peer.link.late_results.record_other(&call.name);
+        late_results.record_late(&call.name, Instant::now());
+    } else if !call.is_internal_query() {
+        late_results.record_other(&call.name, call.started_at);
     }
 
     // The answer comes back if the test has stopped waiting for it.

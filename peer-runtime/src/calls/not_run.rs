@@ -132,7 +132,7 @@ pub(super) fn warn_if_hindered(
         || caller == CallerKind::PolledCondition;
     let warning = warn(peer, hindrance);
     if is_excused_by_answer {
-        peer.link.calls.withdraw_on_answer(seq, warning);
+        peer.link.calls.on_answer(seq, move || warning.withdraw());
     }
 }
 

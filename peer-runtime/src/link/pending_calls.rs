@@ -21,7 +21,6 @@ use peer_node::protocol::wire::message::CallRefusal;
 use tokio::sync::{Notify, oneshot};
 
 pub use super::call_name::CallName;
-use crate::verdicts::pending_warning::PendingWarning;
 
 /// Limits how many calls the timeline of a failed test shows. A call is recorded only if it starts
 /// at least this long after the previous recorded call.
@@ -204,8 +203,8 @@ pub(crate) struct PendingCall {
     given_up_at: Option<Instant>,
     /// Whether the test has begun the call, and has never waited for its result.
     is_detached: bool,
-    /// A warning that the answer of the node withdraws.
-    pub(crate) warning: Option<PendingWarning>,
+    /// Runs when the node answers.
+    pub(crate) on_answer: Option<Box<dyn FnOnce() + Send>>,
 }
 
 struct WaitingCaller {
@@ -216,7 +215,7 @@ struct WaitingCaller {
 }
 
 impl PendingCall {
-    fn is_internal_query(&self) -> bool {
+    pub(crate) fn is_internal_query(&self) -> bool {
         &*self.name.function == INTERNAL_QUERY
     }
 
@@ -375,7 +374,7 @@ impl PendingCalls {
             }),
             given_up_at: None,
             is_detached: false,
-            warning: None,
+            on_answer: None,
         };
         table.pending.insert(seq, call);
 
@@ -458,11 +457,11 @@ impl PendingCalls {
         }
     }
 
-    /// Withdraws `warning` if the node has answered the call `seq`, or when it does.
-    pub(crate) fn withdraw_on_answer(&self, seq: u64, warning: PendingWarning) {
+    /// Runs `action` if the node has answered the call `seq`, or when it does.
+    pub(crate) fn on_answer(&self, seq: u64, action: impl FnOnce() + Send + 'static) {
         match self.table.lock().pending.get_mut(&seq) {
-            Some(call) => call.warning = Some(warning),
-            None => warning.withdraw(),
+            Some(call) => call.on_answer = Some(Box::new(action)),
+            None => action(),
         }
     }
 
