@@ -37,6 +37,18 @@ mod behind_ssh {
     }
 
     #[peer_test]
+    fn a_receive_without_a_wait_finds_the_message_before_a_reply(sshd: &Sshd) {
+        let subject = "ssh::receives_the_message_before_a_reply";
+        assert_passes(subject_on(&sshd.spec("hu"), subject));
+    }
+
+    #[peer_test]
+    fn an_object_ends_there_before_the_next_call_here(sshd: &Sshd) {
+        let subject = "ssh::drops_an_object_before_a_local_call";
+        assert_passes(subject_on(&sshd.spec("hu"), subject));
+    }
+
+    #[peer_test]
     fn a_failed_test_keeps_its_directory_there(sshd: &Sshd) -> peer::Result {
         let mut subjects = command(Harness::Main.executable());
         subjects.arg("hosts::ssh::with_a_directory::");
