@@ -2,6 +2,7 @@
 
 use std::os::unix::process::CommandExt;
 
+use peer::Call;
 use peer::prelude::*;
 use support::daemons::{start_child, start_daemon};
 use support::nodes::{halt_with, is_stopped, never_return};
@@ -13,12 +14,21 @@ fn keeping() -> StartOptions {
 }
 
 #[peer_test(strict)]
-async fn descendants_outlive_every_end_of_a_node() -> peer::Result {
+async fn a_child_outlives_every_end_of_a_node() -> peer::Result {
+    assert_outlives_every_end(|node| node.call(start_child, ())).await
+}
+
+#[peer_test(strict)]
+async fn a_kept_daemon_outlives_every_end_of_a_node() -> peer::Result {
+    assert_outlives_every_end(|node| node.call(start_daemon, ())).await
+}
+
+/// `start` starts a descendant of the node, and returns its pid.
+async fn assert_outlives_every_end(start: fn(&Peer) -> Call<u32>) -> peer::Result {
     for end in ["signal", "exit", "crash", "kill", "stop", "restart"] {
         for connection in CONNECTIONS {
             let node = ct_peer!(keeping().connection(connection)).await?;
-            let child = node.call(start_child, ()).await?;
-            let daemon = node.call(start_daemon, ()).await?;
+            let descendant = start(&node).await?;
             let node_pid = node.os_pid().unwrap();
 
             let node_gone = node.gone();
@@ -33,8 +43,7 @@ async fn descendants_outlive_every_end_of_a_node() -> peer::Result {
             soon("the end of the node", node_gone).await;
 
             assert!(is_gone(node_pid), "{end}");
-            assert!(!is_gone(child), "{end}");
-            assert!(!is_gone(daemon), "{end}");
+            assert!(!is_gone(descendant), "{end}");
         }
     }
     Ok(())
@@ -185,6 +194,11 @@ async fn a_kill_ends_the_node_behind_a_wrapper() -> peer::Result {
 #[peer_test]
 fn kept_children_end_with_their_test_and_no_other() {
     run(under_libtest!("runs_tests_that_keep_children").env("PEER_STRICT", "1")).passed();
+}
+
+#[peer_test]
+fn a_kept_daemon_ends_with_its_test_and_no_other() {
+    run(under_libtest!("runs_tests_that_keep_daemons").env("PEER_STRICT", "1")).passed();
 }
 
 #[peer_test]
