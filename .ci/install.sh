@@ -105,13 +105,6 @@ install_semver_checks() {
             --config 'profile.dev.package."*".opt-level=0' "cargo-semver-checks@$version"
 }
 
-install_oldest_rust() {
-    local version
-    version=$(sed -nE 's/^rust-version = "(.*)"/\1/p' Cargo.toml)
-    export OLDEST_RUST=$cache/peer-rust-$version
-    [ -x "$OLDEST_RUST/bin/rustc" ] || from_conda "$OLDEST_RUST" "rust=$version"
-}
-
 # The tests of disks need etcd 3.4.16, which loses a write, beside Debian's fixed one.
 install_etcd() {
     [ -x /usr/bin/etcd ] || from_debian etcd-server

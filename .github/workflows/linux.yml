@@ -25,7 +25,7 @@ jobs:
     timeout-minutes: ${{ matrix.steps == 'all' && 330 || 120 }}
     # The steps need Debian and root, and start namespaces and containers. tests/ui expects the messages of this Rust.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --volume /var/lib/docker --volume /var/lib/containers
     steps:
       - uses: actions/checkout@v7

@@ -27,6 +27,7 @@ const NEEDED: &[&str] = &[
     "base64/alloc",
     "miniz_oxide/with-alloc",
     "percent-encoding/alloc",
+    "postcard/alloc",
     // libtest-mimic enables these, too.
     "clap/derive",
     "clap/std",

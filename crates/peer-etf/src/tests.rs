@@ -324,7 +324,7 @@ fn the_types_of_this_module_survive_every_encoding() {
     };
     assert_eq!(term(&all()).get(), Ok(all()));
     assert_eq!(
-        postcard::from_bytes(&postcard::to_extend(&all(), Vec::new()).unwrap()),
+        postcard::from_bytes(&postcard::to_vec(&all()).unwrap()),
         Ok(all())
     );
     assert_eq!(

@@ -102,7 +102,7 @@ pub struct Counts {
 }
 
 pub(crate) fn send(mut socket: &UnixStream, message: &impl Serialize) -> io::Result<()> {
-    let bytes = postcard::to_extend(message, Vec::new()).map_err(io::Error::other)?;
+    let bytes = postcard::to_vec(message).map_err(io::Error::other)?;
     let length = bytes.len().to_ne_bytes();
     socket.write_all(&[&length[..], &bytes].concat())
 }

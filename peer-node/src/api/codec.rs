@@ -3,10 +3,13 @@
 //! Users' values have the encoding of the module [`value`], unless an older release or an Erlang
 //! node must read them. This library's own messages use postcard.
 
+use std::convert::Infallible;
+
 use peer_base::os;
 use postcard::ser_flavors::Flavor;
-use serde::Serialize;
+use postcard::{DecodeError, DeserializerError, SerializerError, UnexpectedEnd};
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use crate::api::value::{self, ValueError};
 use crate::term;
@@ -31,7 +34,9 @@ pub enum CodecError {
     #[error(transparent)]
     Value(#[from] ValueError),
     #[error(transparent)]
-    Postcard(#[from] postcard::Error),
+    ToPostcard(#[from] SerializerError<Infallible, Infallible>),
+    #[error(transparent)]
+    FromPostcard(#[from] InvalidPostcard),
     #[error(transparent)]
     ToMessagePack(#[from] rmp_serde::encode::Error),
     #[error(transparent)]
@@ -40,6 +45,22 @@ pub enum CodecError {
     Term(#[from] term::InvalidTerm),
     #[error("{0} extra bytes follow the value")]
     ExtraBytes(usize),
+}
+
+/// Why postcard cannot decode some bytes. Its own errors show only a name, such as "Pop".
+#[derive(Debug, thiserror::Error)]
+#[error("{}", self.problem())]
+pub struct InvalidPostcard(DeserializerError<UnexpectedEnd, Infallible>);
+
+impl InvalidPostcard {
+    fn problem(&self) -> &'static str {
+        match self.0 {
+            DeserializerError::Decode(DecodeError::Pop(_)) => "the bytes end inside a value",
+            DeserializerError::Decode(DecodeError::BadVarint) => "a number is too large",
+            DeserializerError::Decode(DecodeError::BadUtf8) => "a string is not UTF-8",
+            _ => "the bytes are no value of the expected type",
+        }
+    }
 }
 
 impl Encoding {
@@ -120,8 +141,15 @@ pub fn to_message_pack<T: Serialize + ?Sized>(
 }
 
 pub fn from_postcard<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
-    let (value, rest) = postcard::take_from_bytes(bytes)?;
+    let (value, rest) = take_postcard(bytes)?;
     reject_extra_bytes(value, rest)
+}
+
+/// Decodes the value at the start of `bytes`, and returns it with the bytes that follow it.
+pub(crate) fn take_postcard<'a, T: Deserialize<'a>>(
+    bytes: &'a [u8],
+) -> Result<(T, &'a [u8]), InvalidPostcard> {
+    postcard::take_from_bytes(bytes).map_err(InvalidPostcard)
 }
 
 pub fn from_message_pack<T: DeserializeOwned>(mut bytes: &[u8]) -> Result<T, CodecError> {
@@ -151,24 +179,26 @@ fn reject_extra_bytes<T>(value: T, rest: &[u8]) -> Result<T, CodecError> {
     }
 }
 
-/// Makes postcard append to a borrowed buffer. Postcard's own flavors own the buffer, and drop it
-/// on an error.
+/// Makes postcard append to a borrowed buffer. `postcard::to_extend` would copy a slice byte by
+/// byte, which is slow in the unoptimized builds of tests.
 struct AppendFlavor<'a>(&'a mut Vec<u8>);
 
 impl Flavor for AppendFlavor<'_> {
     type Output = ();
+    type PushError = Infallible;
+    type FinalizeError = Infallible;
 
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), Infallible> {
         self.0.push(byte);
         Ok(())
     }
 
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), Infallible> {
         self.0.extend_from_slice(bytes);
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<()> {
+    fn finalize(self) -> Result<(), Infallible> {
         Ok(())
     }
 }
@@ -176,6 +206,19 @@ impl Flavor for AppendFlavor<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn invalid_postcard_is_explained_in_words() {
+        let problem = |bytes: &[u8]| {
+            from_postcard::<(u16, String)>(bytes)
+                .unwrap_err()
+                .to_string()
+        };
+
+        assert_eq!(problem(&[1, 5, b'a']), "the bytes end inside a value");
+        assert_eq!(problem(&[0xff, 0xff, 0xff]), "a number is too large");
+        assert_eq!(problem(&[1, 1, 0xff]), "a string is not UTF-8");
+    }
 
     #[test]
     fn an_older_release_neither_reads_nor_relays_a_value() {

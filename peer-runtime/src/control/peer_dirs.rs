@@ -108,11 +108,9 @@ pub(super) fn describe_inaccessible_ancestor(request: &SpawnRequest) -> Option<S
         let Ok(program) = candidate.canonicalize() else {
             continue;
         };
-        match topmost_inaccessible_ancestor(&program, user) {
-            Some(directory) => inaccessible.push(directory),
-            // The search of `PATH` prefers a program that the user can reach.
-            None => return None,
-        }
+        // If the user can reach this program, the search of `PATH` prefers it.
+        let directory = topmost_inaccessible_ancestor(&program, user)?;
+        inaccessible.push(directory);
     }
 
     let directory = inaccessible.first()?.display();

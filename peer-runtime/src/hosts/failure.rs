@@ -22,7 +22,7 @@ pub(crate) struct HostFailure {
     pub(crate) launcher: String,
     pub(crate) problem: HostProblem,
     /// The last output of the launcher.
-    pub(crate) launcher_output: String,
+    pub(crate) launcher_output: Box<str>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -480,7 +480,7 @@ mod tests {
                 host: String::new(),
                 launcher: "docker".to_owned(),
                 problem,
-                launcher_output,
+                launcher_output: launcher_output.into(),
             };
             assert!(
                 failure
@@ -504,7 +504,7 @@ mod tests {
             host: String::new(),
             launcher: "ssh".to_owned(),
             problem,
-            launcher_output,
+            launcher_output: launcher_output.into(),
         }
     }
 

@@ -102,7 +102,7 @@ pub(crate) async fn connect(
         host: format!("`{host}`"),
         launcher: host.launcher_program().to_string_lossy().into_owned(),
         problem: HostProblem::Other(requirement.to_owned()),
-        launcher_output: String::new(),
+        launcher_output: Box::default(),
     })
 }
 

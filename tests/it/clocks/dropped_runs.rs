@@ -84,7 +84,7 @@ async fn a_line_that_follows_another_one_closely_ends_a_run_too() -> peer::Resul
 #[remote]
 async fn report_each_hour(to: peer::Address<u32>) {
     tokio::spawn(async move {
-        for hour in 1.. {
+        for hour in 1..=u32::MAX {
             #[expect(clippy::disallowed_methods, reason = "the timer under test")]
             tokio::time::sleep(HOUR).await;
             to.send(hour);

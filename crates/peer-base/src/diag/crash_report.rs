@@ -66,7 +66,7 @@ mod tests {
             location,
         };
 
-        let bytes = postcard::to_extend(&report, Vec::new()).unwrap();
+        let bytes = postcard::to_vec(&report).unwrap();
         assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), report);
         assert_eq!(
             postcard::from_bytes::<WithoutLocation>(&bytes).unwrap(),
@@ -77,10 +77,10 @@ mod tests {
             frames: Vec::new(),
             ..report
         };
-        let bytes = postcard::to_extend(&(&older, &report.location), Vec::new()).unwrap();
+        let bytes = postcard::to_vec(&(&older, &report.location)).unwrap();
         assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), report);
 
-        let bytes = postcard::to_extend(&older, Vec::new()).unwrap();
+        let bytes = postcard::to_vec(&older).unwrap();
         assert_eq!(
             postcard::from_bytes::<CrashReport>(&bytes).unwrap(),
             CrashReport {

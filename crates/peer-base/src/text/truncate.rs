@@ -40,11 +40,7 @@ pub fn prefix(text: &str, max_length: usize) -> &str {
     }
 
     let length_outside_secrets = byte_prefix(text.as_bytes(), max_length).len();
-    // From Rust 1.91 on, `str::floor_char_boundary` can replace this search.
-    let end = (0..=length_outside_secrets)
-        .rev()
-        .find(|offset| text.is_char_boundary(*offset));
-    &text[..end.unwrap_or_default()]
+    &text[..text.floor_char_boundary(length_outside_secrets)]
 }
 
 /// Like [`prefix`], for text that may not be valid UTF-8. The cut may split a character.

@@ -290,5 +290,5 @@ fn first_panic(incidents: &[JudgedIncident]) -> Option<RecoveryFailure> {
     let panic = incidents
         .iter()
         .find(|judged| matches!(judged.incident, Incident::Printed(_)))?;
-    Some(RecoveryFailure::NodePanicked(panic.clone()))
+    Some(RecoveryFailure::NodePanicked(Box::new(panic.clone())))
 }

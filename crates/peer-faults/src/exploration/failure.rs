@@ -39,7 +39,7 @@ pub(super) enum RecoveryFailure {
     /// The check has exceeded this time limit.
     Hung(Duration),
     Crashed(Arc<UnexpectedExit>),
-    NodePanicked(JudgedIncident),
+    NodePanicked(Box<JudgedIncident>),
 }
 
 impl RecoveryFailure {

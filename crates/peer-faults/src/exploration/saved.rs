@@ -1,12 +1,14 @@
 //! The file in which a bundle keeps a crash state for a replay: one line of text, and a postcard
 //! value.
 
+use std::convert::Infallible;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
 use peer_base::util::setting;
 use peer_disk::crash::DiskState;
+use postcard::SerializerError;
 use serde::{Deserialize, Serialize};
 
 pub(super) const FILE: &str = "crash-state.bin";
@@ -46,9 +48,10 @@ pub(crate) enum ReplayError {
 }
 
 impl SavedState {
-    pub(crate) fn encode(&self) -> postcard::Result<Vec<u8>> {
-        let header = [MAGIC, VERSION].concat();
-        postcard::to_extend(self, header.into_bytes())
+    pub(crate) fn encode(&self) -> Result<Vec<u8>, SerializerError<Infallible, Infallible>> {
+        let mut bytes = [MAGIC, VERSION].concat().into_bytes();
+        postcard::to_extend(self, &mut bytes)?;
+        Ok(bytes)
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, ReplayError> {

@@ -135,7 +135,7 @@ fn explain_missing_core(pattern: &str, pid: u32, is_enabled: bool) -> Result<Str
 
 /// Whether these first bytes of a file are an ELF header of type `ET_CORE`.
 pub(super) fn has_core_header(head: &[u8]) -> bool {
-    head.starts_with(b"\x7fELF") && head.get(ELF_TYPE_BYTES) == Some(&elf::ET_CORE.to_ne_bytes())
+    head.starts_with(b"\x7fELF") && head.get(ELF_TYPE_BYTES) == Some(&elf::ET_CORE.0.to_ne_bytes())
 }
 
 /// Whether `path` is the core file of process `pid`. This reads the process id from the
@@ -149,7 +149,7 @@ fn is_core_of(path: &Path, pid: u32) -> bool {
     }
 
     // The note's type and padded name come right before its content.
-    let note_start = [&elf::NT_PRPSINFO.to_ne_bytes()[..], b"CORE\0\0\0\0"].concat();
+    let note_start = [&elf::NT_PRPSINFO.0.to_ne_bytes()[..], b"CORE\0\0\0\0"].concat();
     let pid = pid.to_ne_bytes();
     let head = read_head(path, MAX_NOTE_SEARCH_BYTES).unwrap_or_default();
     head.windows(note_start.len() + PRPSINFO_PID_OFFSET + pid.len())

@@ -278,5 +278,5 @@ impl CodeMapping<'_> {
 }
 
 fn is_executable(flags: SegmentFlags) -> bool {
-    matches!(flags, SegmentFlags::Elf { p_flags } if p_flags & object::elf::PF_X != 0)
+    matches!(flags, SegmentFlags::Elf { p_flags, .. } if p_flags.contains(object::elf::PF_X))
 }

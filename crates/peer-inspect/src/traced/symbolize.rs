@@ -193,9 +193,6 @@ fn waits_for_work(function: &str) -> bool {
 }
 
 fn split_into_words(stack: &[u8]) -> Vec<u64> {
-    stack
-        .chunks_exact(size_of::<u64>())
-        .filter_map(|word| word.try_into().ok())
-        .map(u64::from_ne_bytes)
-        .collect()
+    let (words, _) = stack.as_chunks();
+    words.iter().copied().map(u64::from_ne_bytes).collect()
 }

@@ -21,7 +21,7 @@ use std::ops::Range;
 
 use framehop::{
     CacheNative, ExplicitModuleSectionInfo, FrameAddress, MayAllocateDuringUnwind,
-    UnwindRegsNative, Unwinder, UnwinderNative,
+    UnwindRegsNative, UnwinderNative,
 };
 
 use super::code::prologue;
@@ -79,7 +79,7 @@ pub(super) type UnwindCache = CacheNative<MayAllocateDuringUnwind>;
 
 /// An unwinder for the code of one process.
 pub(super) struct ProcessUnwinder {
-    unwinder: UnwinderNative<&'static [u8], MayAllocateDuringUnwind>,
+    unwinder: UnwinderNative<&'static [u8]>,
     modules: Vec<LoadedModule>,
 }
 
@@ -161,8 +161,7 @@ impl ProcessUnwinder {
                 .unwinder
                 .unwind_frame(address, &mut registers, cache, &mut read_word)
                 .ok()
-                .flatten()
-                .and_then(FrameAddress::from_return_address);
+                .flatten();
         }
         frames
     }

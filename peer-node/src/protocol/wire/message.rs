@@ -17,7 +17,7 @@ use super::closure::{ClosureCode, ObjectId};
 use super::frame;
 pub use super::refusal::CallRefusal;
 use crate::api::barrier::{BarrierMembers, BarrierOutcome};
-use crate::api::codec::{self, Encoding};
+use crate::api::codec::{self, Encoding, InvalidPostcard};
 use crate::api::mailbox::MessageTarget;
 use crate::diag::panic::RemotePanic;
 
@@ -283,12 +283,12 @@ pub enum ToOrigin<'a> {
 #[error("an invalid message of {length} bytes ({problem})")]
 pub struct InvalidMessage {
     length: usize,
-    problem: postcard::Error,
+    problem: InvalidPostcard,
 }
 
 /// Decodes the content of a frame into its message and its payload.
 pub fn decode<'a, M: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(M, &'a [u8]), InvalidMessage> {
-    postcard::take_from_bytes(bytes).map_err(|problem| InvalidMessage {
+    codec::take_postcard(bytes).map_err(|problem| InvalidMessage {
         length: bytes.len(),
         problem,
     })

@@ -226,7 +226,7 @@ impl HostConnection {
             host: format!("`{}`", self.host),
             launcher,
             problem,
-            launcher_output: String::new(),
+            launcher_output: Box::default(),
         }
     }
 

@@ -343,8 +343,7 @@ fn whole_workspace_flags(caller: &BuildSelection, package_dir: &Path) -> Vec<Str
     flags
 }
 
-/// Returns the value of `--config` that sets the build directory. Cargo ignores this setting before
-/// 1.91.
+/// Returns the value of `--config` that sets the build directory.
 ///
 /// Returns `None` if the setting cannot express the path: a brace cannot be escaped, and a quote
 /// would end the string.

@@ -184,7 +184,6 @@ fn number_in_variable<T: FromStr<Err: Display>>(name: &str) -> Option<T> {
 }
 
 /// Prints a line past a harness that captures the output of `println!`.
-#[expect(clippy::explicit_write, reason = "`println!` would be captured")]
 fn show(text: &str) {
     writeln!(std::io::stdout(), "{text}").unwrap();
 }

@@ -207,7 +207,7 @@ pub(crate) async fn listen(
     loop {
         let sync = tokio::select! {
             biased;
-            Some(never) = io_thread::next_completed(&mut line_listeners) => return never,
+            Some(never) = io_thread::next_completed(&mut line_listeners) => match never {},
             Some(sync) = syncs.recv() => sync,
         };
         on_event(NodeEvent::Sync(sync.moment, &sync.path), sync.source);

@@ -120,7 +120,7 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, SpawnFail
             Ok(()) => execute(plan.programs, &args, &env),
             Err(failure) => failure,
         };
-        if let Ok(bytes) = postcard::to_extend(&failure, Vec::new()) {
+        if let Ok(bytes) = postcard::to_vec(&failure) {
             // The write fails if the keeper has ended.
             let _ = failure_writer.write_all(&bytes);
         }
