@@ -66,7 +66,7 @@ install_migration_tools() {
     export PATH=$PATH:$cache/peer-sqlx/bin
     command -v sqlx >/dev/null ||
         run 20m env CARGO_PROFILE_DEV_DEBUG=0 cargo install --quiet --locked --debug --root "$cache/peer-sqlx" \
-            --no-default-features --features postgres sqlx-cli@0.8.6
+            --no-default-features --features postgres sqlx-cli@0.9.1
 }
 
 # What the tests of leftovers in tests/consumers/platforms call, besides the servers.
