@@ -35,12 +35,16 @@ fn a_node_is_debugged_from_its_start() -> peer::Result {
     for gdb_command in [&breakpoint, "continue", "backtrace 1", "continue"] {
         gdb.args(["-ex", gdb_command]);
     }
+    let output = run(&mut gdb).stdout;
+    says(&output, &["hit Breakpoint 1, "]);
+
+    // Some versions of gdb show a hash after the name of the crate.
+    let first_frame = output
+        .lines()
+        .find(|line| line.starts_with("#0  under_main"));
     says(
-        run(&mut gdb).stdout,
-        &[
-            "hit Breakpoint 1, ",
-            "#0  under_main::processes::gdb::answer",
-        ],
+        first_frame.ok_or("gdb shows no frame of the node")?,
+        &["::processes::gdb::answer ()"],
     );
     assert!(subject.wait()?.success());
     Ok(())
