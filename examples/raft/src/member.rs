@@ -4,21 +4,27 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
-use openraft::error::{ClientWriteError, InitializeError, RaftError};
-use openraft::storage::Adaptor;
-use openraft::{Config, Raft, SnapshotPolicy};
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{ClientWriteError, Fatal, ForwardReason, InitializeError, RaftError};
+use openraft::{Config, LinearizerOption, ReadPolicy, SnapshotPolicy};
 use tokio::net::TcpListener;
 
 use crate::network::{self, Copies, Network};
-use crate::store::{Change, Store, TypeConfig};
+use crate::store::{Change, Raft, Store, TypeConfig};
+
+/// How long a leader waits for a majority to confirm it. This is shorter than a client waits, so
+/// that the client soon asks another member.
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_millis(200);
 
 pub(crate) type Error = Box<dyn std::error::Error + Send + Sync>;
+type WriteError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
 
 /// A running member.
 #[derive(Clone)]
 pub struct Member {
-    pub(crate) raft: Raft<TypeConfig>,
+    pub(crate) raft: Raft,
     store: Store,
     pub(crate) id: u64,
     network: Network,
@@ -54,6 +60,8 @@ impl Member {
             snapshot_policy: SnapshotPolicy::Never,
             election_timeout_min: 500,
             election_timeout_max: 1000,
+            // A constant delay between the requests to an unreachable member.
+            backoff: Some("500ms 500ms 500ms".to_owned()),
             ..Config::default()
         };
 
@@ -62,10 +70,9 @@ impl Member {
             .ok_or("the list of addresses is too short")?;
         let listener = TcpListener::bind(own_address).await?;
 
-        let (log, state_machine) = Adaptor::new(store.clone());
         let network = Network::new(addresses);
         let config = Arc::new(config.validate()?);
-        let raft = Raft::new(id, config, network.clone(), log, state_machine).await?;
+        let raft = Raft::new(id, config, network.clone(), store.clone(), store.clone()).await?;
 
         let copies = Copies::default();
         tokio::spawn(network::serve(listener, raft.clone(), Arc::clone(&copies)));
@@ -82,7 +89,7 @@ impl Member {
     pub async fn initialize(
         &self,
         size: u64,
-    ) -> Result<(), RaftError<u64, InitializeError<u64, ()>>> {
+    ) -> Result<(), RaftError<TypeConfig, InitializeError<TypeConfig>>> {
         // `openraft` stores nothing about a member but its id, because `Network` has the addresses.
         let members: BTreeMap<u64, ()> = (0..size).map(|id| (id, ())).collect();
         self.raft.initialize(members).await
@@ -94,16 +101,45 @@ impl Member {
     }
 
     /// Writes a value, and returns when a majority has it. Only the leader can write.
-    pub async fn write(
-        &self,
-        key: &str,
-        value: &str,
-    ) -> Result<(), RaftError<u64, ClientWriteError<u64, ()>>> {
+    pub async fn write(&self, key: &str, value: &str) -> Result<(), WriteError> {
         let change = Change::Put {
             key: key.to_owned(),
             value: value.to_owned(),
         };
-        self.raft.client_write(change).await?;
+        self.commit(change).await
+    }
+
+    /// Adds a change to the log, and returns when it is committed and applied.
+    pub(crate) async fn commit(&self, change: Change) -> Result<(), WriteError> {
+        let mut metrics = self.raft.metrics();
+        loop {
+            let last_acked = metrics.borrow_watched().last_quorum_acked;
+            match self.raft.client_write(change.clone()).await {
+                Ok(_) => return Ok(()),
+                // A leader refuses writes while it has not heard from a majority, as just after its
+                // election. The change is not in the log, so it is safe to try again when a
+                // majority has answered.
+                Err(RaftError::APIError(ClientWriteError::ForwardToLeader(refusal)))
+                    if refusal.reason == ForwardReason::LeaseExpired =>
+                {
+                    metrics
+                        .wait_until(|now| {
+                            now.last_quorum_acked != last_acked || !now.state.is_leader()
+                        })
+                        .await
+                        .map_err(|_| Fatal::Stopped)?;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Asks a majority whether this member still leads, and waits until the member has applied all
+    /// commits.
+    pub(crate) async fn confirm_leadership(&self) -> Result<(), Error> {
+        let option =
+            LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(CONFIRMATION_TIMEOUT);
+        self.raft.ensure_linearizable(option).await?;
         Ok(())
     }
 

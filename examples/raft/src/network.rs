@@ -5,33 +5,27 @@ use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
-use openraft::error::{
-    InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable,
+use openraft::errors::{
+    NetworkError, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable,
 };
-use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, StreamAppendResult, VoteRequest,
+    VoteResponse,
 };
-use openraft::{AnyError, Raft};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 
-use crate::store::TypeConfig;
-
-/// How long one request to another member may take.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+use crate::store::{Raft, Snapshot, TypeConfig, Vote, no_snapshots};
 
 #[derive(Serialize, Deserialize)]
 enum Request {
     Append(AppendEntriesRequest<TypeConfig>),
-    Vote(VoteRequest<u64>),
-    Snapshot(InstallSnapshotRequest<TypeConfig>),
+    Vote(VoteRequest<TypeConfig>),
     /// Asks the receiver to keep a copy of the data of the member with this id.
     Copy(u64, Data),
 }
@@ -49,7 +43,6 @@ pub(crate) struct Network {
 
 /// Sends requests to one other member.
 pub(crate) struct MemberClient {
-    target: u64,
     address: SocketAddr,
 }
 
@@ -63,7 +56,6 @@ impl Network {
     fn client(&self, target: u64) -> MemberClient {
         let index = usize::try_from(target).unwrap_or(usize::MAX);
         MemberClient {
-            target,
             address: self.addresses[index],
         }
     }
@@ -83,53 +75,53 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-type RpcResult<T, E = RaftError<u64>> = Result<T, RPCError<u64, (), E>>;
+type RpcResult<T> = Result<T, RPCError<TypeConfig>>;
 
-impl RaftNetwork<TypeConfig> for MemberClient {
+impl RaftNetworkV2<TypeConfig> for MemberClient {
+    type SnapshotData = ();
+
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
-        _: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<u64>> {
-        self.send(Request::Append(request)).await
+        option: RPCOption,
+    ) -> RpcResult<AppendResult<TypeConfig>> {
+        let reply: StreamAppendResult<TypeConfig> =
+            self.send(Request::Append(request), option).await?;
+        Ok(reply.map_err(Into::into))
     }
 
     async fn vote(
         &mut self,
-        request: VoteRequest<u64>,
-        _: RPCOption,
-    ) -> RpcResult<VoteResponse<u64>> {
-        self.send(Request::Vote(request)).await
+        request: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> RpcResult<VoteResponse<TypeConfig>> {
+        self.send(Request::Vote(request), option).await
     }
 
-    async fn install_snapshot(
+    async fn full_snapshot(
         &mut self,
-        request: InstallSnapshotRequest<TypeConfig>,
+        _: Vote,
+        _: Snapshot,
+        _: impl Future<Output = ReplicationClosed> + Send + 'static,
         _: RPCOption,
-    ) -> RpcResult<InstallSnapshotResponse<u64>, RaftError<u64, InstallSnapshotError>> {
-        self.send(Request::Snapshot(request)).await
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        Err(Unreachable::new(&no_snapshots()).into())
     }
 }
 
 impl MemberClient {
-    /// Sends a request of the raft protocol, and translates each kind of failure for `openraft`.
-    async fn send<T, E>(&self, request: Request) -> RpcResult<T, E>
-    where
-        T: DeserializeOwned,
-        E: DeserializeOwned + std::error::Error,
-    {
-        let exchange = self.exchange::<Result<T, E>>(&request);
-        match tokio::time::timeout(REQUEST_TIMEOUT, exchange).await {
-            Ok(Ok(reply)) => reply.map_err(|error| RemoteError::new(self.target, error).into()),
-            // `openraft` waits before it asks an unreachable member again.
+    /// Sends a request of the raft protocol, and translates each kind of failure for `openraft`,
+    /// which waits before it asks an [`Unreachable`] member again.
+    async fn send<T: DeserializeOwned>(&self, request: Request, option: RPCOption) -> RpcResult<T> {
+        let exchange = self.exchange::<Result<T, RaftError<TypeConfig>>>(&request);
+        // `openraft` chooses the time limit, but does not enforce it.
+        match tokio::time::timeout(option.hard_ttl(), exchange).await {
+            Ok(Ok(reply)) => reply.map_err(|error| Unreachable::new(&error).into()),
             Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
                 Err(Unreachable::new(&error).into())
             }
             Ok(Err(error)) => Err(NetworkError::new(&error).into()),
-            Err(_elapsed) => {
-                let error = AnyError::error("the member does not answer");
-                Err(NetworkError::new(&error).into())
-            }
+            Err(_elapsed) => Err(NetworkError::from_string("the member does not answer").into()),
         }
     }
 
@@ -141,21 +133,21 @@ impl MemberClient {
 }
 
 /// Answers the requests of other members as long as the process runs.
-pub(crate) async fn serve(listener: TcpListener, raft: Raft<TypeConfig>, copies: Copies) {
+pub(crate) async fn serve(listener: TcpListener, raft: Raft, copies: Copies) {
     while let Ok((stream, _)) = listener.accept().await {
         // The task's error is ignored, because the other member sends a failed request again.
         tokio::spawn(handle_connection(stream, raft.clone(), Arc::clone(&copies)));
     }
 }
 
-async fn handle_connection(
-    mut stream: TcpStream,
-    raft: Raft<TypeConfig>,
-    copies: Copies,
-) -> io::Result<()> {
+async fn handle_connection(mut stream: TcpStream, raft: Raft, copies: Copies) -> io::Result<()> {
     match read_line(&mut stream).await? {
         Request::Append(request) => {
-            let reply = raft.append_entries(request).await;
+            // Unlike `AppendResult`, `StreamAppendResult` can be serialized.
+            let reply: Result<StreamAppendResult<TypeConfig>, RaftError<TypeConfig>> = raft
+                .append_entries(request)
+                .await
+                .map(|result| result.map_err(Into::into));
             write_line(&mut stream, &reply).await
         }
         Request::Vote(request) => {
@@ -165,10 +157,6 @@ async fn handle_connection(
         Request::Copy(from, data) => {
             copies.lock().await.insert(from, data);
             write_line(&mut stream, &()).await
-        }
-        Request::Snapshot(request) => {
-            let reply = raft.install_snapshot(request).await;
-            write_line(&mut stream, &reply).await
         }
     }
 }

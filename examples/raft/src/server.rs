@@ -5,7 +5,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use openraft::error::{InitializeError, RaftError};
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{InitializeError, RaftError};
 use serde::{Deserialize, Serialize};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -89,10 +90,10 @@ async fn announce_terms(member: Member, bug: Option<Bug>) -> Result<(), Error> {
     let mut term = 0;
     loop {
         term = metrics
-            .wait_for(|now| now.state.is_leader() && now.current_term > term)
+            .wait_until(|now| now.state.is_leader() && now.current_term > term)
             .await?
             .current_term;
-        let confirmation = member.raft.ensure_linearizable().await;
+        let confirmation = member.confirm_leadership().await;
         if confirmation.is_err() {
             continue;
         }
@@ -113,7 +114,7 @@ async fn announce_terms(member: Member, bug: Option<Bug>) -> Result<(), Error> {
 async fn wait_for_end_of_lease(member: &Member) {
     loop {
         tokio::time::sleep_until(tokio::time::Instant::now() + LEASE_RENEWAL_DELAY).await;
-        let confirmation = member.raft.ensure_linearizable().await;
+        let confirmation = member.confirm_leadership().await;
         if confirmation.is_ok() || !believes_it_leads(member).await {
             return;
         }
@@ -149,7 +150,7 @@ async fn answer(request: Request, member: &Member, bug: Option<Bug>) -> Result<S
             Ok(String::new())
         }
         Request::Leads => {
-            member.raft.ensure_linearizable().await?;
+            member.confirm_leadership().await?;
             Ok(String::new())
         }
     }
@@ -158,15 +159,13 @@ async fn answer(request: Request, member: &Member, bug: Option<Bug>) -> Result<S
 async fn read(key: &str, member: &Member, bug: Option<Bug>) -> Result<String, Error> {
     let skips_confirmation = bug == Some(Bug::StaleRead) || HAS_LEASE.load(Ordering::Relaxed);
     if !skips_confirmation {
-        // This asks a majority whether this member still leads, and waits until the member has
-        // applied all commits.
-        member.raft.ensure_linearizable().await?;
+        member.confirm_leadership().await?;
     }
     Ok(member.read(key).await.unwrap_or_default())
 }
 
 async fn write(change: Change, member: &Member, bug: Option<Bug>) -> Result<(), Error> {
-    let commit = member.raft.client_write(change);
+    let commit = member.commit(change);
     if bug == Some(Bug::EarlyReply) {
         // The bug is that a time-out counts as a success.
         if let Ok(result) = tokio::time::timeout(EARLY_REPLY_DELAY, commit).await {

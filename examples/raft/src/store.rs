@@ -2,28 +2,37 @@
 //! are no snapshots.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::io::{self, Cursor};
 use std::ops::RangeBounds;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::{fmt, io};
 
-use openraft::{
-    AnyError, EntryPayload, LogId, LogState, RaftLogReader, RaftSnapshotBuilder, RaftStorage,
-    Snapshot, SnapshotMeta, StorageError, StorageIOError, StoredMembership, Vote,
+use futures_util::{Stream, TryStreamExt};
+use openraft::storage::{EntryResponder, IOFlushed, RaftLogStorage, RaftStateMachine};
+use openraft::type_config::alias::{
+    EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf,
 };
+use openraft::{EntryPayload, LogIdOptionExt, LogState, RaftLogReader, RaftSnapshotBuilder};
 use serde::{Deserialize, Serialize};
 
 use crate::bug::Bug;
 use crate::journal::Journal;
 
-openraft::declare_raft_types!(pub(crate) TypeConfig: D = Change, R = (), Node = ());
+openraft::declare_raft_types!(
+    /// The types that `openraft` works with. The errors of a [`Member`](crate::Member) name it.
+    pub TypeConfig: D = Change, R = (), Node = ()
+);
 
-type Entry = openraft::Entry<TypeConfig>;
-type StorageResult<T = ()> = Result<T, StorageError<u64>>;
+pub(crate) type Raft = openraft::Raft<TypeConfig, Store>;
+pub(crate) type Snapshot = SnapshotOf<TypeConfig, ()>;
+pub(crate) type Vote = VoteOf<TypeConfig>;
+type Entry = EntryOf<TypeConfig>;
+type LogId = LogIdOf<TypeConfig>;
+type StoredMembership = StoredMembershipOf<TypeConfig>;
 
 /// A write of a client. Each becomes an entry of the raft log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Change {
+pub enum Change {
     Put {
         key: String,
         value: String,
@@ -37,10 +46,19 @@ pub(crate) enum Change {
     },
 }
 
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Put { key, value } => write!(f, "put {value:?} at {key:?}"),
+            Self::Append { key, value, .. } => write!(f, "append {value:?} to {key:?}"),
+        }
+    }
+}
+
 /// What must survive a power loss.
 #[derive(Serialize, Deserialize)]
 enum Record {
-    Vote(Vote<u64>),
+    Vote(Vote),
     Entries(Vec<Entry>),
     TruncateFrom(u64),
 }
@@ -54,12 +72,12 @@ pub(crate) struct State {
     /// `None` for a store that is in memory only.
     journal: Option<Journal>,
     bug: Option<Bug>,
-    vote: Option<Vote<u64>>,
+    vote: Option<Vote>,
     /// The entries by their indices.
     log: BTreeMap<u64, Entry>,
     /// The last entry that was applied. The fields below are the result of the applied entries.
-    last_applied: Option<LogId<u64>>,
-    membership: StoredMembership<u64, ()>,
+    last_applied: Option<LogId>,
+    membership: StoredMembership,
     /// The ids of all appends.
     applied_requests: HashSet<u64>,
     pub(crate) data: HashMap<String, String>,
@@ -78,8 +96,8 @@ impl Store {
             state.update_memory(record);
         }
 
-        // A restarted leader does not know what it had committed, so it must win an election before
-        // it answers reads.
+        // A restarted member forgets who has won the last election. Otherwise it would refuse to
+        // vote until the lease of that leader has ended, although no read relies on that lease.
         if let Some(vote) = &mut state.vote {
             vote.committed = false;
         }
@@ -120,9 +138,9 @@ impl State {
     }
 
     /// Applies a committed entry to the state machine.
-    fn apply(&mut self, entry: &Entry) {
+    fn apply(&mut self, entry: Entry) {
         self.last_applied = Some(entry.log_id);
-        match entry.payload.clone() {
+        match entry.payload {
             EntryPayload::Blank => {}
             EntryPayload::Membership(members) => {
                 self.membership = StoredMembership::new(self.last_applied, members);
@@ -150,65 +168,49 @@ impl State {
     }
 }
 
-fn write_error(error: io::Error) -> StorageError<u64> {
-    StorageIOError::write(&error).into()
-}
-
-fn no_snapshots() -> StorageError<u64> {
-    StorageIOError::write(AnyError::error("this store takes no snapshots")).into()
+pub(crate) fn no_snapshots() -> io::Error {
+    io::Error::new(io::ErrorKind::Unsupported, "this store takes no snapshots")
 }
 
 impl RaftLogReader<TypeConfig> for Store {
     async fn try_get_log_entries<R: RangeBounds<u64> + Send>(
         &mut self,
         range: R,
-    ) -> StorageResult<Vec<Entry>> {
+    ) -> io::Result<Vec<Entry>> {
         let state = self.lock();
         let entries = state.log.range(range).map(|(_, entry)| entry.clone());
         Ok(entries.collect())
     }
-}
 
-impl RaftSnapshotBuilder<TypeConfig> for Store {
-    async fn build_snapshot(&mut self) -> StorageResult<Snapshot<TypeConfig>> {
-        Err(no_snapshots())
-    }
-}
-
-impl RaftStorage<TypeConfig> for Store {
-    type LogReader = Self;
-    type SnapshotBuilder = Self;
-
-    async fn save_vote(&mut self, vote: &Vote<u64>) -> StorageResult {
-        self.lock().save(Record::Vote(*vote)).map_err(write_error)
-    }
-
-    async fn append_to_log<I: IntoIterator<Item = Entry> + Send>(
-        &mut self,
-        entries: I,
-    ) -> StorageResult {
-        let record = Record::Entries(entries.into_iter().collect());
-        self.lock().save(record).map_err(write_error)
-    }
-
-    async fn delete_conflict_logs_since(&mut self, first: LogId<u64>) -> StorageResult {
-        let record = Record::TruncateFrom(first.index);
-        self.lock().save(record).map_err(write_error)
-    }
-
-    async fn apply_to_state_machine(&mut self, entries: &[Entry]) -> StorageResult<Vec<()>> {
-        for entry in entries {
-            self.lock().apply(entry);
-        }
-        // `openraft` expects a response for each entry.
-        Ok(vec![(); entries.len()])
-    }
-
-    async fn read_vote(&mut self) -> StorageResult<Option<Vote<u64>>> {
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
         Ok(self.lock().vote)
     }
+}
 
-    async fn get_log_state(&mut self) -> StorageResult<LogState<TypeConfig>> {
+impl RaftLogStorage<TypeConfig> for Store {
+    type LogReader = Self;
+
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        self.lock().save(Record::Vote(*vote))
+    }
+
+    async fn append<I: IntoIterator<Item = Entry> + Send>(
+        &mut self,
+        entries: I,
+        flushed: IOFlushed<TypeConfig>,
+    ) -> io::Result<()> {
+        let record = Record::Entries(entries.into_iter().collect());
+        self.lock().save(record)?;
+        flushed.io_completed(Ok(()));
+        Ok(())
+    }
+
+    async fn truncate_after(&mut self, last_kept: Option<LogId>) -> io::Result<()> {
+        let record = Record::TruncateFrom(last_kept.next_index());
+        self.lock().save(record)
+    }
+
+    async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
         let state = self.lock();
         let last_entry = state.log.values().next_back();
         Ok(LogState {
@@ -217,38 +219,55 @@ impl RaftStorage<TypeConfig> for Store {
         })
     }
 
-    async fn last_applied_state(
-        &mut self,
-    ) -> StorageResult<(Option<LogId<u64>>, StoredMembership<u64, ()>)> {
-        let state = self.lock();
-        Ok((state.last_applied, state.membership.clone()))
-    }
-
     async fn get_log_reader(&mut self) -> Self {
         self.clone()
+    }
+
+    async fn purge(&mut self, _: LogId) -> io::Result<()> {
+        Err(no_snapshots())
+    }
+}
+
+impl RaftStateMachine<TypeConfig> for Store {
+    type SnapshotData = ();
+    type SnapshotBuilder = Self;
+
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
+    where
+        S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + Send,
+    {
+        while let Some((entry, responder)) = entries.try_next().await? {
+            self.lock().apply(entry);
+            // An entry has a responder only on the member where a client waits for it.
+            if let Some(responder) = responder {
+                responder.send(());
+            }
+        }
+        Ok(())
+    }
+
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
+        let state = self.lock();
+        Ok((state.last_applied, state.membership.clone()))
     }
 
     async fn get_snapshot_builder(&mut self) -> Self {
         self.clone()
     }
 
-    async fn get_current_snapshot(&mut self) -> StorageResult<Option<Snapshot<TypeConfig>>> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         Ok(None)
     }
 
-    async fn purge_logs_upto(&mut self, _: LogId<u64>) -> StorageResult {
+    async fn install_snapshot(&mut self, _: &SnapshotMetaOf<TypeConfig>, (): ()) -> io::Result<()> {
         Err(no_snapshots())
     }
+}
 
-    async fn begin_receiving_snapshot(&mut self) -> StorageResult<Box<Cursor<Vec<u8>>>> {
-        Err(no_snapshots())
-    }
+impl RaftSnapshotBuilder<TypeConfig> for Store {
+    type SnapshotData = ();
 
-    async fn install_snapshot(
-        &mut self,
-        _: &SnapshotMeta<u64, ()>,
-        _: Box<Cursor<Vec<u8>>>,
-    ) -> StorageResult {
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         Err(no_snapshots())
     }
 }
