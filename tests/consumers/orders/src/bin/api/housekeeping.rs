@@ -20,7 +20,7 @@ pub async fn probe_extensions(app: &App) {
 }
 
 pub async fn run(app: Arc<App>) {
-    for tick in 1_u64.. {
+    for tick in 1..=u64::MAX {
         tokio::time::sleep(Duration::from_millis(300)).await;
         debug!(available = app.pool.available(), "pool statistics");
         if tick % 5 == 2 {

@@ -27,7 +27,7 @@ pub fn refresh_feature_flags() {
 }
 
 pub async fn run() {
-    for tick in 0_u64.. {
+    for tick in 0..=u64::MAX {
         log!("info", "heartbeat", beat = tick, errors = 0);
         if tick % 4 == 0 {
             refresh_feature_flags();
