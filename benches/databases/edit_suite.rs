@@ -4,8 +4,8 @@ use std::sync::LazyLock;
 use std::{env, fs};
 
 use peer::servers::{Postgres, postgres};
-use sqlx::PgPool;
 use sqlx::migrate::{Migration, MigrationType, Migrator};
+use sqlx::{AssertSqlSafe, PgPool, SqlSafeStr};
 
 /// Stands for `sqlx::migrate!`, which computes the checksums at compile time.
 static MIGRATOR: LazyLock<Migrator> = LazyLock::new(|| {
@@ -20,7 +20,7 @@ static MIGRATOR: LazyLock<Migrator> = LazyLock::new(|| {
             description: "".into(),
             migration_type: MigrationType::Simple,
             no_tx: sql.starts_with("-- no-transaction"),
-            sql: sql.into(),
+            sql: AssertSqlSafe(sql).into_sql_str(),
             checksum: Vec::new().into(),
         }
     });

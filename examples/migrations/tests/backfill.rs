@@ -1,19 +1,11 @@
 mod common;
 
 use peer::servers::postgres;
-use sqlx::migrate::Migrate;
-use sqlx::{Connection, PgConnection};
 
 /// Applies the migrations before the one under test, which has the version 2.
 async fn migrate_to_old_schema(url: &str) -> peer::Result {
-    let mut connection = PgConnection::connect(url).await?;
-    connection.ensure_migrations_table().await?;
-    for migration in sqlx::migrate!().iter() {
-        if migration.version < 2 && migration.migration_type.is_up_migration() {
-            connection.apply(migration).await?;
-        }
-    }
-    Ok(())
+    let pool = sqlx::PgPool::connect(url).await?;
+    Ok(sqlx::migrate!().run_to(1, &pool).await?)
 }
 
 #[tokio::test]
