@@ -114,7 +114,7 @@ impl MemberClient {
     /// which waits before it asks an [`Unreachable`] member again.
     async fn send<T: DeserializeOwned>(&self, request: Request, option: RPCOption) -> RpcResult<T> {
         let exchange = self.exchange::<Result<T, RaftError<TypeConfig>>>(&request);
-        // `openraft` chooses the time limit, but does not enforce it.
+        // `openraft` chooses the time limit, but need not enforce it.
         match tokio::time::timeout(option.hard_ttl(), exchange).await {
             Ok(Ok(reply)) => reply.map_err(|error| Unreachable::new(&error).into()),
             Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {

@@ -39,7 +39,7 @@ const WORD_SIZE: u64 = 8;
 #[derive(Clone, Copy)]
 pub(super) struct RawFrame {
     /// The address of the current instruction. For a caller, this is the last byte of its call
-    /// instruction.
+    /// instruction, unless a signal has interrupted it.
     pub(super) address: u64,
     pub(super) stack_pointer: u64,
     pub(super) frame_pointer: u64,
@@ -191,7 +191,8 @@ pub(super) fn return_sites(sample: &Sample) -> Vec<ReturnSite> {
     let callers = frames.into_iter().skip(1);
     callers
         .map(|caller| ReturnSite {
-            // The return address follows the last byte of the call instruction.
+            // The return address follows the last byte of the call instruction. A frame that a
+            // signal has interrupted made no call, so no function returns to this address of it.
             address: caller.address + 1,
             stack_pointer: caller.stack_pointer,
         })

@@ -59,7 +59,7 @@ impl BuildSelection {
                 "workspace" | "all" => selection.packages.push("--workspace".to_owned()),
                 "F" | "features" => selection.features.push(format!("--features={}", value())),
                 "all-features" | "no-default-features" => selection.features.push(word.to_owned()),
-                "manifest-path" => selection.manifest = Some(value().into()),
+                "m" | "manifest-path" => selection.manifest = Some(value().into()),
                 "config" => selection.config_flags.push(format!("--config={}", value())),
                 "Z" => selection.config_flags.push(format!("-Z{}", value())),
                 name if name == profile_flag => selection.profile = Some(value().to_owned()),
@@ -203,6 +203,18 @@ mod tests {
              --profile other --config a=1 --config-file c -Zb",
         ] {
             assert_eq!(BuildSelection::parse(&words(line)), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn the_manifest_has_a_long_and_a_short_flag() {
+        for line in [
+            "test --manifest-path kv/Cargo.toml",
+            "test -m kv/Cargo.toml",
+            "test -rmkv/Cargo.toml",
+        ] {
+            let manifest = BuildSelection::parse(&words(line)).manifest;
+            assert_eq!(manifest, Some("kv/Cargo.toml".into()), "{line}");
         }
     }
 

@@ -3,8 +3,6 @@
 //! `rerun:` line rebuilds and runs the test.
 //!
 //! The layouts take turns with one build of the dependencies, so they are one test.
-//! `.ci/run builds` runs it with cargo's old layout of the build directory, and `.ci/run newest`
-//! with the new one.
 
 use std::fs;
 use std::path::{Path, PathBuf};
