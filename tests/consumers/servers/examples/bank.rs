@@ -2,7 +2,7 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::sync::{Barrier, Mutex, Notify, mpsc};
 
@@ -19,7 +19,8 @@ async fn main() {
         }
         Some("threads") => drop([0, 1].map(|from| std::thread::spawn(move || book(from)))),
         Some("many") => (0..50_001).for_each(|_| drop(tokio::spawn(std::future::pending::<()>()))),
-        Some("panic") => drop(tokio::spawn(async { Instant::now() + Duration::MAX }).await), // <- overflow
+        // The location of this panic is in the standard library, so only a backtrace has this line.
+        Some("panic") => drop(tokio::spawn(async { Duration::MAX + Duration::MAX }).await), // <- overflow
         Some("main") => {
             let (journal, _entries) = mpsc::channel(1);
             println!("open");
