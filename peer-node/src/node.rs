@@ -25,6 +25,7 @@ mod barrier;
 mod begin_notice;
 mod boot;
 mod call;
+mod cancellation;
 mod closure;
 mod descriptors;
 #[cfg_attr(not(feature = "erlang"), path = "node/erlang/none.rs")]

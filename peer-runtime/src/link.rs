@@ -18,3 +18,4 @@ mod probe;
 pub(crate) mod state;
 pub(crate) mod streams;
 pub(crate) mod tcp;
+pub(crate) mod unanswered;

@@ -21,6 +21,7 @@ mod member;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod nested;
 mod nodes;
+mod object_search;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod panics;
 mod peer_slice;

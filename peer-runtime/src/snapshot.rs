@@ -57,7 +57,10 @@ impl PeerSnapshot {
     pub(crate) fn capture(peer: &Arc<Incarnation>) -> Self {
         let state = peer.lifecycle.state();
         let paused = peer.pause.is_paused();
-        let calls = peer.link.calls.in_flight();
+        let calls = match state {
+            PeerState::Down(_) => peer.link.calls.in_flight(),
+            _ => peer.link.calls_for_report(),
+        };
         let last_err = peer.link.calls.last_err();
 
         Self {
@@ -243,6 +246,9 @@ fn format_call(call: &CallInFlight, location: Option<&str>) -> String {
     let mut text = format_activity(&call.name.display_name(), location, call.elapsed);
     if !call.has_caller {
         text.push_str(", its caller has stopped waiting");
+        if call.name.is_shared {
+            text.push_str(", which cancels it");
+        }
     }
     text
 }

@@ -12,6 +12,7 @@ pub(crate) mod console;
 mod crash_site;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(crate) mod dropped_object;
+pub mod each_function;
 #[cfg_attr(not(feature = "erlang"), path = "state/erlang_peer/none.rs")]
 pub(crate) mod erlang_peer;
 pub mod exit_detection;

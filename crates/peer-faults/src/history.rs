@@ -40,6 +40,7 @@ mod keys;
 mod log;
 mod request_error;
 mod requests;
+mod unsent;
 mod workload;
 
 pub(crate) use any_history::{AnyHistory, ChangeCounts, find_violation};

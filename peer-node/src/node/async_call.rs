@@ -127,9 +127,20 @@ impl<F: Future<Output = CallResult> + ?Sized> AsyncCall<F> {
         poll_catching_panic(&mut state.future, cx)
     }
 
+    /// Drops the future. Returns its outcome if it has finished during a probe, or if its
+    /// destructor panics.
+    pub(super) fn cancel(&self) -> Option<ResultOrPanic> {
+        let mut state = self.state.lock();
+        let future = state.future.take();
+        match catch_unwind(AssertUnwindSafe(|| drop(future))) {
+            Ok(()) => state.outcome.take(),
+            Err(payload) => Some(Err(panic::from_payload(payload))),
+        }
+    }
+
     /// Polls the future once more. Returns `None` if it is being polled right now, or has not been
     /// polled yet.
-    fn probe(&self) -> Option<CallProbe> {
+    pub(super) fn probe(&self) -> Option<CallProbe> {
         let mut state = self.state.try_lock()?;
         let waker = state.waker.clone()?;
 
@@ -156,7 +167,7 @@ impl<F: Future<Output = CallResult> + ?Sized> AsyncCall<F> {
 impl CallProbe {
     /// Describes where the function is waiting, unless its stack shows no location. This resolves
     /// function names, which is slow.
-    fn describe(self) -> Option<WaitingFunction> {
+    pub(super) fn describe(self) -> Option<WaitingFunction> {
         let location = match self.stacks {
             Some(stacks) => stacks.trace()?.format_with_callers(),
             None => "and is ready to continue, but nothing has woken its task".to_owned(),

@@ -16,7 +16,7 @@ use super::async_call::{self, AsyncCall};
 use super::begin_notice::BeginNotice;
 use super::reply::{self, CallOutcome};
 use super::runtime::NodeRuntime;
-use super::{async_runtime, closure};
+use super::{async_runtime, cancellation, closure};
 use crate::api::codec::{self, Encoding};
 use crate::diag::panic;
 use crate::protocol::link::blocking::QueueLevel;
@@ -175,6 +175,11 @@ pub(super) fn encode_await_locations() -> Vec<u8> {
         None => Vec::new(),
     };
     codec::to_postcard_vec(&locations)
+}
+
+/// Encodes where the cancelled calls have waited.
+pub(super) fn encode_cancelled_locations() -> Vec<u8> {
+    codec::to_postcard_vec(&cancellation::locations())
 }
 
 /// Copies the stacks of all other threads, and encodes them. The origin requests this if it cannot

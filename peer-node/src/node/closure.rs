@@ -20,11 +20,11 @@ use super::begin_notice::{self, BeginNotice};
 use super::local_threads::{self, ThreadLease};
 use super::reply::{self, CallOutcome};
 use super::runtime::NodeRuntime;
-use super::{extension, objects};
+use super::{cancellation, extension, objects};
 use crate::diag::panic;
 use crate::protocol::link::blocking::QueueLevel;
 use crate::protocol::registry::{CallResult, RefusedCall};
-use crate::protocol::wire::closure::{ClosureCode, ClosureRequest};
+use crate::protocol::wire::closure::{ClosureCode, ClosureRequest, ObjectCode};
 use crate::protocol::wire::message::{CallRefusal, NO_PAYLOAD, ToOrigin};
 
 /// How long a report waits for the local threads. A task of `spawn_local` may be blocking one.
@@ -91,18 +91,30 @@ impl ClosureCall<'_> {
             ClosureCode::Async(code) => {
                 let function = self.resolve(code)?;
                 let thread = local_threads::lease().map_err(not_run)?;
-                self.start(&thread, move || {
+                self.start(&thread, WhenGivenUp::RunOn, move || {
                     begin_notice::attach(notice, function(request))
                 });
                 Ok(CallOutcome::Spawned)
             }
-            ClosureCode::Object(id, code) => {
+            ClosureCode::Object(id, ObjectCode::Exclusive(code)) => {
                 let function = self.resolve(code)?;
                 let thread = objects::thread_of(id).map_err(not_run)?;
-                self.start(&thread, move || {
+                self.start(&thread, WhenGivenUp::RunOn, move || {
                     let slot = objects::slot_of(id);
                     Box::pin(async move {
-                        let future = function((request, slot.lock_owned().await));
+                        let future = function((request, slot.write_owned().await));
+                        begin_notice::attach(notice, future).await
+                    })
+                });
+                Ok(CallOutcome::Spawned)
+            }
+            ClosureCode::Object(id, ObjectCode::Shared(code)) => {
+                let function = self.resolve(code)?;
+                let thread = objects::thread_of(id).map_err(not_run)?;
+                self.start(&thread, WhenGivenUp::Cancel, move || {
+                    let slot = objects::slot_of(id);
+                    Box::pin(async move {
+                        let future = function((request, slot.read_owned().await));
                         begin_notice::attach(notice, future).await
                     })
                 });
@@ -137,6 +149,7 @@ impl ClosureCall<'_> {
     fn start(
         &self,
         thread: &ThreadLease,
+        when_given_up: WhenGivenUp,
         create_future: impl FnOnce() -> LocalFuture<CallResult> + Send + 'static,
     ) {
         let reply_to = self.reply_to;
@@ -145,13 +158,39 @@ impl ClosureCall<'_> {
 
         thread.run(move || {
             let call = RUNNING_CALLS.with(|calls| calls.add(name, create_future()));
-            tokio::task::spawn_local(async move {
-                let result_or_panic = std::future::poll_fn(|cx| poll(&lease, &call, cx)).await;
-                reply_to.queue(call.name(), CallOutcome::of_async(result_or_panic));
-                reply_to.node.out.flush();
-            });
+            let task = tokio::task::spawn_local(run_to_end(
+                reply_to,
+                Arc::clone(&lease),
+                Arc::clone(&call),
+            ));
+
+            if when_given_up == WhenGivenUp::Cancel {
+                let canceller = move || {
+                    task.abort();
+                    cancel(reply_to, &lease, &call);
+                };
+                cancellation::register(reply_to.seq, Box::new(canceller));
+            }
         });
     }
+}
+
+/// What becomes of an async call for which the origin no longer waits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WhenGivenUp {
+    RunOn,
+    Cancel,
+}
+
+async fn run_to_end(
+    reply_to: ReplyTarget,
+    thread: ThreadLease,
+    call: Arc<AsyncCall<ClosureFuture>>,
+) {
+    let result_or_panic = std::future::poll_fn(|cx| poll(&thread, &call, cx)).await;
+    cancellation::unregister(reply_to.seq);
+    reply_to.queue(call.name(), CallOutcome::of_async(result_or_panic));
+    reply_to.node.out.flush();
 }
 
 #[inline(never)]
@@ -161,6 +200,25 @@ fn poll(
     cx: &mut Context<'_>,
 ) -> Poll<ResultOrPanic> {
     thread.while_busy(|| call.poll(cx))
+}
+
+/// Drops the future of `call`, and tells the origin.
+#[inline(never)]
+fn cancel(reply_to: ReplyTarget, thread: &ThreadLease, call: &AsyncCall<ClosureFuture>) {
+    let late_outcome = thread.while_busy(|| {
+        if let Some(wait) = call.probe() {
+            cancellation::record_wait(call.name(), wait);
+        }
+        call.cancel()
+    });
+
+    let ReplyTarget { node, seq, .. } = reply_to;
+    if let Some(outcome) = late_outcome {
+        reply_to.queue(call.name(), CallOutcome::of_async(outcome));
+    } else {
+        node.queue(&ToOrigin::Cancelled { seq }, NO_PAYLOAD);
+    }
+    node.out.flush();
 }
 
 fn not_run(reason: String) -> RefusedCall {

@@ -1,8 +1,8 @@
 //! The objects that this node keeps for the origin's `Remote` handles.
 //!
 //! An object stays on one thread. Each of its calls is a task there, which first locks the object.
-//! The lock is fair, and tasks start in order, so calls get the object in the order of their
-//! arrival.
+//! Calls that take `&T` share that lock. The lock is fair, and tasks start in order, so calls get the
+//! object in the order of their arrival.
 //!
 //! `peer-inspect` recognises a running destructor by the name of [`run_destructor`].
 
@@ -16,7 +16,7 @@ use super::local_threads::{self, ThreadLease};
 use crate::diag::panic;
 use crate::protocol::wire::closure::{ObjectId, ObjectSlot};
 
-type SharedSlot = Arc<tokio::sync::Mutex<ObjectSlot>>;
+type SharedSlot = Arc<tokio::sync::RwLock<ObjectSlot>>;
 
 /// The thread of each object.
 static THREADS: Mutex<BTreeMap<ObjectId, ThreadLease>> = Mutex::new(BTreeMap::new());
@@ -38,6 +38,10 @@ pub(super) fn thread_of(id: ObjectId) -> Result<ThreadLease, String> {
     Ok(thread)
 }
 
+pub(super) fn existing_thread_of(id: ObjectId) -> Option<ThreadLease> {
+    THREADS.lock().get(&id).cloned()
+}
+
 /// Returns the slot of an object. Call this on the object's thread.
 pub(super) fn slot_of(id: ObjectId) -> SharedSlot {
     SLOTS.with_borrow_mut(|slots| Arc::clone(slots.entry(id).or_default()))
@@ -54,7 +58,7 @@ pub(super) fn drop_after_calls(id: ObjectId, on_dropped: impl FnOnce() + Send + 
     thread.run(move || {
         let slot = SLOTS.with_borrow_mut(|slots| slots.remove(&id));
         tokio::task::spawn_local(async move {
-            let object = slot.unwrap_or_default().lock().await.take();
+            let object = slot.unwrap_or_default().write().await.take();
             // A destructor cannot yield. If it used up tokio's budget for this task in an executor
             // of its own, it would spin for ever.
             tokio::task::unconstrained(async { lease.while_busy(|| run_destructor(object)) }).await;

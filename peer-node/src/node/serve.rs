@@ -18,7 +18,9 @@ use super::boot::{self, PreparedNode};
 use super::closure::{ClosureCall, ReplyTarget};
 use super::lead::{Lead, LeadGuard};
 use super::runtime::{self, NodeRuntime};
-use super::{barrier, begin_notice, call, descriptors, erlang, halt, objects, reply, route};
+use super::{
+    barrier, begin_notice, call, cancellation, descriptors, erlang, halt, objects, reply, route,
+};
 use crate::api::codec::Encoding;
 use crate::api::mailbox::MailboxMessage;
 use crate::diag::panic::{self, PanicOutput};
@@ -325,6 +327,10 @@ fn handle_message(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8
             objects::drop_after_calls(id, move || node.send(&ToOrigin::Reply { seq }, NO_PAYLOAD));
         }
         ToPeer::NotifyBegin { seq } => begin_notice::request(seq),
+        ToPeer::Cancel { seq, id } => cancellation::request(id, seq),
+        ToPeer::CancelledLocations { seq } => {
+            call::answer_query(node, seq, call::encode_cancelled_locations)
+        }
         ToPeer::CrashSeen => os::mark_crash_inspected(),
         ToPeer::Ping => node.send(&ToOrigin::Pong, NO_PAYLOAD),
         // Ignore a second boot specification, and an I/O reply that was not requested. Calls and

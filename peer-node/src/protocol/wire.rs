@@ -10,13 +10,14 @@
 //!
 //! Origin to peer: `Boot` (always the first frame, on standard input), `Call`, `Cast`, `Message`,
 //! `Halt`, `Shutdown`, `Input`, `EndOfInput`, `Ping`, `Barrier`, `Backtrace`, `AwaitLocations`,
-//! `IsCaught`, `Stacks`, `CrashSeen`, `Apply`, `Closure`, `DropObject`, `NotifyBegin`.
+//! `IsCaught`, `Stacks`, `CrashSeen`, `Apply`, `Closure`, `DropObject`, `NotifyBegin`, `Cancel`,
+//! `CancelledLocations`.
 //!
 //! Peer to origin: `Hello` (always the first frame), `Started`, `Reply`, `Panic`, `Refused`,
-//! `Message`, `Note`, `Pong`, `Bye`, `Arrive`, `Withdraw`, `Lost`, `Begun`.
+//! `Message`, `Note`, `Pong`, `Bye`, `Arrive`, `Withdraw`, `Lost`, `Begun`, `Cancelled`.
 //!
 //! `Apply` and `Lost` go only to a build that [knows them](peer_base::os::knows_value_encoding).
-//! `Closure`, `DropObject`, `NotifyBegin` and `Begun` pass only between processes of one build.
+//! The messages from `Closure` on, and those from `Begun` on, pass only between processes of one build.
 
 pub mod closure;
 pub mod dialect;

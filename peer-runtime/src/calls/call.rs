@@ -12,11 +12,11 @@ use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
 use peer_base::util::buffers;
+use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{CALL_TIMEOUT, Deadline};
 use peer_node::api::{codec, value};
 use peer_node::diag::error::{DetailedKind, Error};
@@ -30,7 +30,7 @@ use super::not_run::{self, GivenUp};
 use super::object::{HeldObject, ObjectClosure, ObjectRole};
 use super::send::{self, EncodedCall};
 use super::spawned_tasks::{self, TokioTaskId};
-use super::{callee, discard, lost_errors, node_queries};
+use super::{callee, connection, discard, lost_errors, node_queries, request_trace};
 use crate::link::pending_calls::{CallAnswer, CallName, CallerKind, ReceivedAnswer};
 use crate::options::poll_result;
 use crate::state::address;
@@ -42,11 +42,12 @@ use crate::verdicts::observation::Observation;
 
 const STILL_RUNNING_HINT: &str =
     "the function is still running in the node; set a longer limit with `.timeout(..)`";
+const CANCELLED_HINT: &str = "the call is cancelled; set a longer limit with `.timeout(..)`";
 const UNDEF_HINT: &str = "check the names of the module and the function; the function needs \
                      `#[remote]`, and the node's executable must link its crate, for example with \
                      `use mydb as _;`";
 const OBJECT_IN_USE_HINT: &str = "the calls of an object take turns; wait for a condition with \
-                                  `agree`, and not inside `with`";
+                                  `agree` or inside `with_ref`, and not inside `with`";
 const NOT_SENT_NOTE: &str = "the call was not sent";
 const SENT_NOTE: &str = "the call had been sent, so its function may have begun";
 const PAUSED_HINT: &str = "the node is paused; call `resume()`";
@@ -59,7 +60,8 @@ const STALLED_SYNC_HINT: &str =
 /// [`Peer::hold`](crate::Peer::hold) and the methods of [`Remote`](crate::Remote) return it. It
 /// waits 5 s for the result, unless [`timeout`](Self::timeout) sets another limit. After a timeout
 /// or a drop of the future, the function keeps running in the node, and reports show the call until
-/// the function finishes. If it then fails, the test gets a [warning](crate::Warning::Lost).
+/// the function finishes. If it then fails, the test gets a [warning](crate::Warning::Lost). Only
+/// a call of [`with_ref`](crate::Remote::with_ref) is cancelled instead.
 ///
 /// To interrupt a function, [`begin`](Self::begin) its call first. A call that does not run because
 /// of how the test is written is a [warning](crate::Warning::Call), even if the test receives its
@@ -125,8 +127,8 @@ struct UntypedCall {
     overtaken_by: Option<&'static str>,
     /// Who receives the result. The first poll sets this field.
     caller: CallerKind,
-    /// For a call that has had to wait for destructors: whether it still does.
-    is_queued: Option<Arc<AtomicBool>>,
+    /// For a call that has had to wait for destructors: its frame, as long as it still waits.
+    queued_frame: Option<Arc<Mutex<Option<Vec<u8>>>>>,
     /// Whether the test has begun the call, and does not want its result.
     is_detached: bool,
     /// The call's object, which lives at least as long as the call.
@@ -152,11 +154,14 @@ enum CallState {
         seq: u64,
         frame: Vec<u8>,
     },
-    Sent {
-        seq: u64,
-        answer: oneshot::Receiver<ReceivedAnswer>,
-    },
+    Sent(SentCall, oneshot::Receiver<ReceivedAnswer>),
     Done,
+}
+
+#[derive(Clone, Copy)]
+struct SentCall {
+    seq: u64,
+    at: Instant,
 }
 
 impl<R> Call<R> {
@@ -220,7 +225,7 @@ impl<R> Call<R> {
     /// Sends the call. The receiver learns when the function has begun, and is closed if the call
     /// fails before.
     pub(super) fn send_and_watch(&mut self) -> Result<oneshot::Receiver<()>, Error> {
-        if matches!(self.call.state, CallState::Sent { .. } | CallState::Done) {
+        if matches!(self.call.state, CallState::Sent(..) | CallState::Done) {
             let problem = "`begin` needs a call that has not been polled";
             return Err(self.call.error(DetailedKind::BadArg, problem));
         }
@@ -232,7 +237,7 @@ impl<R> Call<R> {
 
     /// Records that the test does not want the result of this sent call.
     pub(super) fn detach(&mut self) {
-        if let CallState::Sent { seq, .. } = self.call.state {
+        if let CallState::Sent(SentCall { seq, .. }, _) = self.call.state {
             self.call.is_detached = true;
             self.call.peer.link.calls.detach(seq);
         }
@@ -240,7 +245,7 @@ impl<R> Call<R> {
 
     /// Measures the time limit of a sent call from now.
     pub(super) fn restart_time_limit(&self) {
-        if let CallState::Sent { seq, .. } = self.call.state {
+        if let CallState::Sent(SentCall { seq, .. }, _) = self.call.state {
             let deadline = Deadline::after_unless_debugging(self.call.timeout);
             self.call.peer.link.calls.set_deadline(seq, deadline);
         }
@@ -264,7 +269,7 @@ impl<R> Call<R> {
         let decode = match &self.output {
             CallOutput::Reply(decode) => decode,
             CallOutput::Handle(object, to_handle) => {
-                object.was_made.store(true, Ordering::Relaxed);
+                object.record_made(&self.call.peer, self.call.timeout);
                 return Ok(to_handle(Arc::clone(object)));
             }
         };
@@ -341,14 +346,14 @@ impl UntypedCall {
             made: Moment::now(),
             overtaken_by: None,
             caller: CallerKind::Test,
-            is_queued: None,
+            queued_frame: None,
             is_detached: false,
             object: None,
         }
     }
 
     fn on_object(object: &Arc<HeldObject>, closure: &ObjectClosure) -> Self {
-        let peer = Arc::clone(&object.process);
+        let peer = object.process_for(closure.role);
         let callee = object.callee(closure);
         let encode = |out: &mut Vec<u8>| closure.arguments.append_to(out);
         let encoded = send::encode_typed_call(&peer, &callee, &encode);
@@ -382,15 +387,30 @@ impl UntypedCall {
                 self.caller = self.find_caller();
                 return;
             }
-            CallState::Sent { .. } | CallState::Done => return,
+            CallState::Sent(..) | CallState::Done => return,
         };
 
         self.caller = self.find_caller();
         self.overtaken_by = self.peer.lifecycle.end_attempt_since(self.made);
         self.state = match self.send(seq, frame, begun_tx) {
-            Ok(answer) => CallState::Sent { seq, answer },
+            Ok(answer) => {
+                self.trace_sending(seq);
+                let at = Instant::now();
+                CallState::Sent(SentCall { seq, at }, answer)
+            }
             Err(error) => CallState::Failed(Some(error)),
         };
+    }
+
+    /// Tells the request of a history, if one has sent this call.
+    fn trace_sending(&self, seq: u64) {
+        request_trace::record_sent();
+        if self.object.is_some() {
+            request_trace::record_turn(|| {
+                let exclusive_call = self.peer.link.calls.mark_as_request(seq)?;
+                Some(exclusive_call.with_location())
+            });
+        }
     }
 
     /// Finds out who receives the result: this library, as for a history or a cleanup; the
@@ -421,12 +441,12 @@ impl UntypedCall {
 
         discard::count_call();
         if self.peer.owner.send_object_drops() {
-            self.is_queued = Some(Arc::new(AtomicBool::new(true)));
+            self.queued_frame = Some(Arc::default());
         }
 
         let write = || self.register_and_write(seq, frame, begun_tx);
         match &self.object {
-            Some((object, role)) => object.send_call(*role, || self.operation(), write),
+            Some((object, role)) => object.send_call(&self.peer, *role, || self.operation(), write),
             None => Ok(write()),
         }
     }
@@ -441,7 +461,7 @@ impl UntypedCall {
     ) -> oneshot::Receiver<ReceivedAnswer> {
         let link = &self.peer.link;
         let timeout = self.timeout;
-        let deadline = match self.is_queued {
+        let deadline = match self.queued_frame {
             Some(_) => Deadline::at(None),
             None => Deadline::after_unless_debugging(timeout),
         };
@@ -456,30 +476,53 @@ impl UntypedCall {
             link.outbox
                 .send(&message::to_frame(&ToPeer::NotifyBegin { seq }));
         }
-        let Some(is_queued) = self.is_queued.clone() else {
+        let Some(queued_frame) = self.queued_frame.clone() else {
             link.outbox.send(&frame);
             buffers::recycle(frame);
             return answer;
         };
 
+        *queued_frame.lock() = Some(frame);
         let peer = Arc::clone(&self.peer);
         self.peer.owner.after_object_drops(Box::new(move || {
             if peer.lifecycle.is_down() {
                 return;
             }
-            is_queued.store(false, Ordering::SeqCst);
-            let deadline = Deadline::after_unless_debugging(timeout);
-            peer.link.calls.set_deadline(seq, deadline);
-            peer.link.outbox.send(&frame);
+            // Keep the lock while sending, so that a cancellation cannot overtake the call.
+            let mut queued_frame = queued_frame.lock();
+            if let Some(frame) = queued_frame.take() {
+                let deadline = Deadline::after_unless_debugging(timeout);
+                peer.link.calls.set_deadline(seq, deadline);
+                peer.link.outbox.send(&frame);
+            }
         }));
         answer
     }
 
     /// Whether the frame of the call still waits for destructors.
     fn is_queued(&self) -> bool {
-        self.is_queued
+        self.queued_frame
             .as_ref()
-            .is_some_and(|flag| flag.load(Ordering::SeqCst))
+            .is_some_and(|frame| frame.lock().is_some())
+    }
+
+    /// Records that the caller no longer waits for this sent call. Cancels it if it shares an object.
+    fn give_up(&self, SentCall { seq, at }: SentCall) {
+        let link = &self.peer.link;
+        link.unanswered
+            .record_given_up(&self.name, at, Instant::now());
+
+        let Some(id) = self.name.object.filter(|_| self.name.is_shared) else {
+            return;
+        };
+        let queued_frame = self.queued_frame.as_ref();
+        if queued_frame.is_some_and(|frame| frame.lock().take().is_some()) {
+            connection::end_cancelled_call(&self.peer, seq);
+        } else {
+            // If the send fails, the call has ended with its process.
+            link.outbox
+                .send(&message::to_frame(&ToPeer::Cancel { seq, id }));
+        }
     }
 
     /// Completes the error for a peer that is not running, which the caller is about to receive.
@@ -489,20 +532,19 @@ impl UntypedCall {
         let is_old_handle = self
             .object
             .as_ref()
-            .is_some_and(|(object, _)| object.has_restarted());
+            .is_some_and(|(object, _)| !Arc::ptr_eq(&object.handle.current(), &self.peer));
         if !is_old_handle {
             self.peer.observe(Observation::Error);
         }
 
         let error = match &self.object {
-            Some((object, ObjectRole::Borrow | ObjectRole::Release)) => {
-                let mut error = object.explain_loss(error, self.operation());
-                let is_by_test =
-                    self.peer.lifecycle.has_end_attempt() && self.caller != CallerKind::Library;
+            Some((object, role @ (ObjectRole::Borrow | ObjectRole::Release))) => {
+                object.record_missed(*role);
+                let mut error = object.explain_loss(&self.peer, error, self.operation());
                 // A call from before the restart has a warning of its own.
-                if is_old_handle && is_by_test && self.overtaken_by.is_none() {
-                    let warning = not_run::warn_of_old_handle(&self.peer, &self.name, &mut error);
-                    object.old_handle_warnings.lock().push(warning);
+                let is_after_restart = is_old_handle && self.overtaken_by.is_none();
+                if is_after_restart && self.peer.lifecycle.has_end_attempt() {
+                    object.warn_if_gone(&self.name, self.caller, &mut error);
                 }
                 error
             }
@@ -514,8 +556,10 @@ impl UntypedCall {
     /// Returns the encoded result.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<CallCompletion<Vec<u8>>> {
         let completion = match ready!(self.poll_answer(cx)) {
-            Ok((seq, received)) => self.complete(seq, received),
+            Ok((sent, received)) => self.complete(sent, received),
             Err(mut error) => {
+                let was_sent = false;
+                request_trace::record_not_begun(was_sent);
                 not_run::warn_if_refused(&self.peer, &self.name, self.caller, &mut error);
 
                 // The call was not sent. If the node is going down, date the failure as `complete`
@@ -542,13 +586,18 @@ impl UntypedCall {
     }
 
     /// Turns the node's answer into the result of the call, with the facts that a report needs.
-    fn complete(&self, seq: u64, received: ReceivedAnswer) -> CallCompletion<Vec<u8>> {
+    fn complete(&self, sent: SentCall, received: ReceivedAnswer) -> CallCompletion<Vec<u8>> {
         let completed_at = match received.answer {
             // A crash is reported late, and the errors that it causes in other nodes may overtake
             // it. So use the time at which the node began to go down.
             CallAnswer::Down(_) => self.peer.lifecycle.end_began_at().unwrap_or(received.at),
             _ => received.at,
         };
+
+        if received.answer.is_refusal_to_begin() || self.is_queued() {
+            let was_sent = true;
+            request_trace::record_not_begun(was_sent);
+        }
 
         let mut returned_err = None;
         let mut is_negative = false;
@@ -558,15 +607,18 @@ impl UntypedCall {
         }
 
         CallCompletion {
-            result: self.answer_to_result(seq, received.answer),
+            result: self.answer_to_result(sent, received.answer),
             at: completed_at,
             returned_err,
             is_negative,
         }
     }
 
-    /// Sends the call at the first poll, and then waits for its answer. Also returns its number.
-    fn poll_answer(&mut self, cx: &mut Context<'_>) -> Poll<Result<(u64, ReceivedAnswer), Error>> {
+    /// Sends the call at the first poll, and then waits for its answer.
+    fn poll_answer(
+        &mut self,
+        cx: &mut Context<'_>,
+    ) -> Poll<Result<(SentCall, ReceivedAnswer), Error>> {
         self.send_if_unsent(None);
 
         let answered = match &mut self.state {
@@ -580,10 +632,10 @@ impl UntypedCall {
             }
             // The fallback should never be needed, because every pending call is answered before
             // its sender is dropped.
-            CallState::Sent { seq, answer } => {
+            CallState::Sent(sent, answer) => {
                 let received = ready!(Pin::new(answer).poll(cx))
                     .unwrap_or_else(|_| ReceivedAnswer::now(CallAnswer::TimedOut));
-                (*seq, received)
+                (*sent, received)
             }
             CallState::Unsent { .. } | CallState::Done => {
                 let message = "the future was polled after completion";
@@ -596,7 +648,7 @@ impl UntypedCall {
 
     /// Returns the encoded reply, or the error for the caller. Also records if the test thereby
     /// learns of a panic or an exit, because the verdict may then treat that as expected.
-    fn answer_to_result(&self, seq: u64, answer: CallAnswer) -> Result<Vec<u8>, Error> {
+    fn answer_to_result(&self, sent: SentCall, answer: CallAnswer) -> Result<Vec<u8>, Error> {
         match answer {
             CallAnswer::Reply(payload) => Ok(payload),
             CallAnswer::Panic(mut panic) => {
@@ -621,8 +673,10 @@ impl UntypedCall {
                 Err(error)
             }
             CallAnswer::TimedOut => {
-                self.warn_if_hindered(seq, GivenUp::TimedOut);
-                Err(self.timeout_error(seq))
+                self.warn_if_hindered(sent.seq, GivenUp::TimedOut);
+                let error = self.timeout_error(sent.seq);
+                self.give_up(sent);
+                Err(error)
             }
             CallAnswer::Down(reason) => {
                 self.peer.observe(Observation::Error);
@@ -675,6 +729,8 @@ impl UntypedCall {
                 "it waits for its object, which the call to `{earlier}` still uses"
             ));
             hints.push(OBJECT_IN_USE_HINT.to_owned());
+        } else if self.name.is_shared {
+            error = error.timeout_hint(CANCELLED_HINT);
         } else {
             error = error.timeout_hint(STILL_RUNNING_HINT);
         }
@@ -706,14 +762,17 @@ impl<R> Future for Call<R> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let completion = ready!(self.poll_completion(cx));
+        if completion.result.is_err() {
+            request_trace::record_failure_of::<Self>();
+        }
         Poll::Ready(self.deliver_result(completion, self.call.created_in))
     }
 }
 
 impl Drop for UntypedCall {
     fn drop(&mut self) {
-        let (seq, mut answer) = match std::mem::replace(&mut self.state, CallState::Done) {
-            CallState::Sent { seq, answer } => (seq, answer),
+        let (sent, mut answer) = match std::mem::replace(&mut self.state, CallState::Done) {
+            CallState::Sent(sent, answer) => (sent, answer),
             CallState::Unsent { .. } | CallState::Failed(Some(_)) => {
                 not_run::warn_if_never_polled(&self.peer, &self.name, self.made);
                 return;
@@ -723,21 +782,27 @@ impl Drop for UntypedCall {
 
         // Close the channel first, so that the I/O thread handles an answer that arrives later.
         answer.close();
-        match answer.try_recv() {
-            // The answer has arrived, but the test will never see a failure in it.
-            Ok(received) if self.caller == CallerKind::Test => {
-                lost_errors::record_abandoned_answer(&self.peer, &self.name, &received)
+        let is_unanswered = match answer.try_recv() {
+            Ok(received) => {
+                // The answer has arrived, but the test will never see a failure in it.
+                if self.caller == CallerKind::Test {
+                    lost_errors::record_abandoned_answer(&self.peer, &self.name, &received);
+                }
+                matches!(received.answer, CallAnswer::TimedOut)
             }
-            // The result was not meant for the test.
-            Ok(_) => {}
             Err(_) => {
                 if self.is_queued() {
-                    self.warn_if_hindered(seq, GivenUp::DroppedBehindDestructor);
+                    self.warn_if_hindered(sent.seq, GivenUp::DroppedBehindDestructor);
                 } else if !self.is_detached {
-                    self.warn_if_hindered(seq, GivenUp::Dropped);
+                    self.warn_if_hindered(sent.seq, GivenUp::Dropped);
                 }
-                self.peer.link.calls.stop_waiting(seq);
+                self.peer.link.calls.stop_waiting(sent.seq);
+                true
             }
+        };
+
+        if is_unanswered && !self.is_detached {
+            self.give_up(sent);
         }
     }
 }

@@ -17,7 +17,7 @@ use super::discard::HandOver;
 use super::first_failure::{EndedCall, first_failure};
 use super::send::{self, SharedArguments};
 use super::spawned_tasks::TokioTaskId;
-use super::{lost_errors, not_run};
+use super::{lost_errors, not_run, request_trace};
 use crate::link::pending_calls::CallName;
 use crate::options::poll_result;
 use crate::state::handle::PeerHandle;
@@ -52,6 +52,7 @@ impl<R> CallAll<R> {
         if calls.iter().any(|call| call.completion.result.is_err()) {
             // Deliver only the first failure, whose error lists the others.
             calls = vec![first_failure(calls)];
+            request_trace::record_failure_of::<Self>();
         } else {
             for object in calls.iter().filter_map(|ended| ended.call.made_object()) {
                 object.hand_over.get_or_init(HandOver::now);

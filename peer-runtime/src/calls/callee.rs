@@ -63,6 +63,7 @@ impl Callee {
         code: Result<ObjectCode, NotPortable>,
     ) -> Self {
         name.object = Some(id);
+        name.is_shared = matches!(code, Ok(ObjectCode::Shared(_)));
         Self {
             name,
             lookup: Lookup::ByPosition(code.map(|code| ClosureCode::Object(id, code))),

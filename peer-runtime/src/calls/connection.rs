@@ -369,6 +369,7 @@ pub(crate) fn complete_call(peer: &Incarnation, seq: u64, answer: CallAnswer) {
     if let Some(action) = call.on_answer.take() {
         action();
     }
+    peer.link.unanswered.record_answer(&call.name);
     let has_succeeded = matches!(&answer, CallAnswer::Reply(result) if !value::is_err(result));
     let late_results = &peer.link.late_results;
     if has_succeeded && call.was_given_up() {
@@ -380,6 +381,21 @@ pub(crate) fn complete_call(peer: &Incarnation, seq: u64, answer: CallAnswer) {
     // The answer comes back if the test has stopped waiting for it.
     if let Some(abandoned) = call.send_answer(answer) {
         lost_errors::record_abandoned_answer(peer, &call.name, &abandoned);
+    }
+}
+
+/// Ends the call number `seq`, whose caller has given it up, and whose future the node has dropped.
+pub(super) fn end_cancelled_call(peer: &Incarnation, seq: u64) {
+    let Some(RemovedCall { mut call, .. }) = peer.link.calls.remove(seq) else {
+        return;
+    };
+    peer.activities.add(
+        ActivityKind::Call,
+        format!("{} (cancelled)", call.name).into(),
+        call.started_at,
+    );
+    if let Some(action) = call.on_answer.take() {
+        action();
     }
 }
 
@@ -471,6 +487,7 @@ fn handle_message(
         ToOrigin::Note { text } => peer.console.note(text),
         ToOrigin::Lost { text } => lost_errors::record_from_node(peer, text),
         ToOrigin::Begun { seq } => peer.link.calls.record_begun(seq),
+        ToOrigin::Cancelled { seq } => end_cancelled_call(peer, seq),
         ToOrigin::Pong => peer.link.probe.lock().on_pong(),
         ToOrigin::Hello { .. } => return Err(Reason::Protocol("a second hello".to_owned())),
         ToOrigin::Bye => {

@@ -4,6 +4,7 @@
 //! The origin fetches the backtrace of a panic only when the backtrace is first read. Before
 //! stopping the node, the origin fetches every backtrace that may still be read.
 
+use std::iter;
 use std::sync::{Arc, LazyLock};
 
 use peer_base::util::timeouts::{BACKTRACE_TIMEOUT, Deadline};
@@ -43,13 +44,43 @@ pub(crate) fn fetch_backtrace(peer: &Incarnation, panic: u64, deadline: Deadline
     String::from_utf8_lossy(&reply).into_owned()
 }
 
-/// Asks the peer where its running async functions are waiting.
-pub(crate) fn fetch_await_locations(
+/// Asks the peer where its running async functions are waiting. For each of the `calls` that has been
+/// cancelled instead, adds where it has waited.
+pub(crate) fn fetch_waits<'a>(
     peer: &Incarnation,
+    calls: impl Iterator<Item = &'a CallName>,
     deadline: Deadline,
 ) -> Vec<WaitingFunction> {
     let reply = query_node(peer, deadline, &|seq| ToPeer::AwaitLocations { seq });
-    codec::from_postcard(&reply).unwrap_or_default()
+    let mut waits: Vec<WaitingFunction> = codec::from_postcard(&reply).unwrap_or_default();
+
+    let cancelled: Vec<&str> = calls
+        .filter(|call| call.is_shared && !waits.iter().any(|wait| *wait.name == *call.function))
+        .map(|call| &*call.function)
+        .collect();
+    if !cancelled.is_empty() {
+        let reply = query_node(peer, deadline, &|seq| ToPeer::CancelledLocations { seq });
+        let last_waits: Vec<WaitingFunction> = codec::from_postcard(&reply).unwrap_or_default();
+        let is_wanted = |wait: &WaitingFunction| cancelled.contains(&&*wait.name);
+        waits.extend(last_waits.into_iter().filter(is_wanted));
+    }
+    waits
+}
+
+/// Returns where the async function of `call` waits, or has waited until it was cancelled.
+pub(crate) async fn locate_wait(peer: &Arc<Incarnation>, call: &CallName) -> Option<String> {
+    let peer = Arc::clone(peer);
+    let call = call.clone();
+    let fetch = move || {
+        let waits = fetch_waits(&peer, iter::once(&call), Deadline::after(BACKTRACE_TIMEOUT));
+        let wait = waits.iter().find(|wait| *wait.name == *call.function)?;
+        wait.location.lines().next().map(str::to_owned)
+    };
+
+    // Fetching blocks, so it needs its own thread.
+    let (location_tx, location_rx) = oneshot::channel();
+    threads::spawn("peer-locate", move || drop(location_tx.send(fetch()))).ok()?;
+    location_rx.await.ok()?
 }
 
 /// Asks the node to copy the stacks of all its threads and send them to the origin.

@@ -53,6 +53,16 @@ pub(super) fn warn_of_old_handle(
     warn_of_refusal(peer, name, error, Some("is_noconnection()"))
 }
 
+/// Like [`warn_of_old_handle`], for a request of a history or the function of a role. Those expect
+/// errors, so the test would go on without that object's node.
+pub(super) fn warn_of_old_handle_in_workload(
+    peer: &Incarnation,
+    name: &CallName,
+    error: &mut Error,
+) -> PendingWarning {
+    warn_of_refusal(peer, name, error, None)
+}
+
 /// With a `check`, the test can withdraw the warning by asking `error` for its kind.
 fn warn_of_refusal(
     peer: &Incarnation,

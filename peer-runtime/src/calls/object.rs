@@ -2,9 +2,14 @@
 //!
 //! The origin numbers its objects, so it can drop one whose `hold` has timed out or was abandoned.
 //! Each handle and each unfinished call shares the [`HeldObject`], whose drop tells the node.
+//!
+//! An object keeps its number when it [comes back](super::comeback) in a new process, so all its
+//! handles follow it.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
 
 use peer_base::os::portable_fn::NotPortable;
 use peer_base::util::mutex::Mutex;
@@ -13,9 +18,12 @@ use peer_node::protocol::wire::closure::{ObjectCode, ObjectId};
 
 use super::callee::Callee;
 use super::discard::HandOver;
+use super::not_run;
 use super::send::SharedArguments;
 use crate::link::call_name::CallName;
+use crate::link::pending_calls::CallerKind;
 use crate::state::dropped_object::{DroppedObject, ObjectUsage};
+use crate::state::each_function;
 use crate::state::handle::PeerHandle;
 use crate::state::incarnation::Incarnation;
 use crate::state::peer_state::PeerState;
@@ -38,22 +46,62 @@ pub(crate) enum ObjectRole {
     Release,
 }
 
+/// The objects that have been made, and that still have a handle or a call. The key is the address
+/// of the object's peer, and a number that grows with each object that is made.
+static MADE_OBJECTS: Mutex<BTreeMap<(usize, u64), Weak<HeldObject>>> = Mutex::new(BTreeMap::new());
+
+/// Returns the objects of `peer`, in the order in which they were first made.
+pub(super) fn objects_of(peer: &Arc<PeerHandle>) -> impl Iterator<Item = Arc<HeldObject>> + use<> {
+    let address = Arc::as_ptr(peer).addr();
+    let made_objects = MADE_OBJECTS.lock();
+    let of_peer = made_objects.range((address, 0)..=(address, u64::MAX));
+    let objects: Vec<_> = of_peer.map(|(_, object)| Weak::clone(object)).collect();
+    objects.into_iter().filter_map(|object| object.upgrade())
+}
+
 pub(crate) struct HeldObject {
     id: ObjectId,
     pub(crate) type_name: &'static str,
     pub(crate) handle: Arc<PeerHandle>,
-    /// The process that has the object. A restart replaces that of `handle`, but not this one.
-    pub(super) process: Arc<Incarnation>,
     /// The closure that makes the object.
     pub(crate) maker: ObjectClosure,
-    /// The last call that was sent, or `None` while the node knows nothing of the object.
-    last_sent: Mutex<Option<ObjectRole>>,
-    /// Whether the origin knows that `maker` has succeeded.
-    pub(super) was_made: AtomicBool,
+    /// How often the test had restarted the peer before it made the object. Each further restart by
+    /// the test ends the object for good.
+    restarts_by_test: u64,
+    /// Whether the `each` function of the peer has made the object, and so makes its successor.
+    is_made_by_each: bool,
+    state: Mutex<ObjectState>,
+    /// Set when `maker` has first succeeded.
+    first_making: OnceLock<FirstMaking>,
     /// Set when `hold_all` has returned the handle.
     pub(super) hand_over: OnceLock<HandOver>,
-    /// The warnings about calls on the object after a restart of its node.
-    pub(super) old_handle_warnings: Mutex<Vec<PendingWarning>>,
+}
+
+struct FirstMaking {
+    /// The key in [`MADE_OBJECTS`].
+    key: (usize, u64),
+    /// The time limit that the test has given `maker`.
+    timeout: Duration,
+}
+
+struct ObjectState {
+    /// The process that has the object, or to which `maker` was last sent.
+    process: Arc<Incarnation>,
+    /// Whether the origin knows that `maker` has succeeded in `process`.
+    is_made: bool,
+    /// The process for which the test has last received a handle.
+    handed_out_in: Weak<Incarnation>,
+    /// The last call that was sent, or `None` while no node knows of the object. Making the object
+    /// again does not count.
+    last_sent: Option<ObjectRole>,
+    /// Whether the test has asked for the object's release, even if that could not be sent.
+    is_unwanted: bool,
+    /// Whether a call has failed since the object was last made, because it was not there.
+    is_missed: bool,
+    /// Whether the test has made a successor, and so knows why calls on this object fail.
+    is_replaced: bool,
+    /// The warnings about calls on the object after the test has restarted its node.
+    old_handle_warnings: Vec<PendingWarning>,
 }
 
 impl HeldObject {
@@ -64,86 +112,243 @@ impl HeldObject {
         maker: ObjectClosure,
     ) -> Arc<Self> {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
+        let state = ObjectState {
+            process: handle.current(),
+            is_made: false,
+            handed_out_in: Weak::new(),
+            last_sent: None,
+            is_unwanted: false,
+            is_missed: false,
+            is_replaced: false,
+            old_handle_warnings: Vec::new(),
+        };
         Arc::new(Self {
             id: ObjectId(NEXT_ID.fetch_add(1, Ordering::Relaxed)),
             type_name,
-            process: handle.current(),
+            restarts_by_test: handle.restarts_by_test(),
+            is_made_by_each: each_function::is_running_for(&handle),
             handle,
             maker,
-            last_sent: Mutex::new(None),
-            was_made: AtomicBool::new(false),
+            state: Mutex::new(state),
+            first_making: OnceLock::new(),
             hand_over: OnceLock::new(),
-            old_handle_warnings: Mutex::default(),
         })
+    }
+
+    /// Names the object in a sentence.
+    pub(super) fn describe(&self) -> String {
+        let held_at = self.maker.name.location;
+        format!("the `{}` that was made at {held_at}", self.type_name)
     }
 
     pub(super) fn callee(&self, closure: &ObjectClosure) -> Callee {
         Callee::on_object(self.id, closure.name.clone(), closure.code)
     }
 
-    /// Lets `send` register and write a call, unless the object has been released. The calls of one
-    /// object take turns, so the origin registers them in the order in which the node runs them.
+    /// Returns the process to which a call with this role goes.
+    pub(super) fn process_for(&self, role: ObjectRole) -> Arc<Incarnation> {
+        match role {
+            ObjectRole::Make => self.handle.current(),
+            ObjectRole::Borrow | ObjectRole::Release => Arc::clone(&self.state.lock().process),
+        }
+    }
+
+    /// Lets `send` register and write a call to the running `process`, unless the object is not
+    /// there. The origin thus registers the calls in the order in which they get the object.
     pub(super) fn send_call<T>(
         &self,
+        process: &Arc<Incarnation>,
         role: ObjectRole,
         operation: impl FnOnce() -> String,
         send: impl FnOnce() -> T,
     ) -> Result<T, Error> {
-        let mut last_sent = self.last_sent.lock();
-        if *last_sent == Some(ObjectRole::Release) {
-            let problem = format!("the `{}` has been released", self.type_name);
-            let error = Error::new(DetailedKind::Released, operation(), problem);
-            return Err(error.on(self.process.identity.node()));
+        let refuse = |kind, problem: &str| {
+            let problem = format!("the `{}` {problem}", self.type_name);
+            Err(Error::new(kind, operation(), problem).on(process.identity.node()))
+        };
+
+        let mut state = self.state.lock();
+        if state.last_sent == Some(ObjectRole::Release) {
+            return refuse(DetailedKind::Released, "has been released");
         }
 
-        *last_sent = Some(role);
+        if role == ObjectRole::Make {
+            if !Arc::ptr_eq(&state.process, process) {
+                state.process = Arc::clone(process);
+                state.is_made = false;
+            }
+            state.last_sent.get_or_insert(role);
+        } else if state.is_made {
+            state.is_unwanted |= role == ObjectRole::Release;
+            state.last_sent = Some(role);
+        } else {
+            state.record_missed(role);
+            return refuse(DetailedKind::NoConnection(None), NOT_BACK_YET);
+        }
         Ok(send())
     }
 
-    /// Whether a restart has replaced the object's process.
-    pub(super) fn has_restarted(&self) -> bool {
-        !Arc::ptr_eq(&self.handle.current(), &self.process)
+    /// Records that `maker`, which had this time limit, has succeeded in `process`.
+    pub(super) fn record_made(self: &Arc<Self>, process: &Arc<Incarnation>, timeout: Duration) {
+        let mut state = self.state.lock();
+        if Arc::ptr_eq(&state.process, process) {
+            state.is_made = true;
+            state.is_missed = false;
+        }
+        drop(state);
+
+        self.first_making.get_or_init(|| {
+            static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
+            let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
+            let key = (Arc::as_ptr(&self.handle).addr(), number);
+            MADE_OBJECTS.lock().insert(key, Arc::downgrade(self));
+            FirstMaking { key, timeout }
+        });
+    }
+
+    /// Records that the test receives a handle to the object, which has just been made.
+    pub(crate) fn record_handed_out(&self) {
+        let mut state = self.state.lock();
+        state.handed_out_in = Arc::downgrade(&state.process);
+        drop(state);
+
+        if self.restarts_by_test > 0 {
+            for older in objects_of(&self.handle) {
+                if older.type_name == self.type_name && older.has_ended_by_test() {
+                    older.record_replacement();
+                }
+            }
+        }
+    }
+
+    /// The time limit that the test has given the closure that makes the object.
+    pub(super) fn make_timeout(&self) -> Duration {
+        self.first_making
+            .get()
+            .map_or(Duration::ZERO, |making| making.timeout)
+    }
+
+    fn has_ended_by_test(&self) -> bool {
+        self.handle.restarts_by_test() != self.restarts_by_test
+    }
+
+    /// Whether the object is made again when this library restarts its node.
+    fn comes_back(&self, state: &ObjectState) -> bool {
+        !state.is_unwanted && !self.is_made_by_each && !self.has_ended_by_test()
+    }
+
+    /// Whether the peer's current process should have the object, and is not known to have it.
+    pub(super) fn is_due_to_come_back(&self) -> bool {
+        let state = self.state.lock();
+        let is_there = state.is_made && Arc::ptr_eq(&state.process, &self.handle.current());
+        self.comes_back(&state) && !is_there
+    }
+
+    /// Whether the object comes back in the peer's current process, or has come back, and the test
+    /// has not received a handle since.
+    pub(crate) fn has_unclaimed_comeback(&self) -> bool {
+        let state = self.state.lock();
+        let current = Arc::downgrade(&self.handle.current());
+        self.comes_back(&state) && !Weak::ptr_eq(&state.handed_out_in, &current)
+    }
+
+    /// Whether calls have looked for the object in vain, and nothing will make it again.
+    pub(super) fn is_missed_for_good(&self) -> bool {
+        let state = self.state.lock();
+        let has_restarted = !Arc::ptr_eq(&state.process, &self.handle.current());
+        state.is_missed && has_restarted && !state.is_replaced && !self.comes_back(&state)
+    }
+
+    /// Records that a call with this role has failed, because the object's process is not running.
+    pub(super) fn record_missed(&self, role: ObjectRole) {
+        self.state.lock().record_missed(role);
     }
 
     /// Records that the test makes the object again, and so knows why its calls have failed.
     pub(crate) fn record_replacement(&self) {
-        for warning in self.old_handle_warnings.lock().drain(..) {
+        let mut state = self.state.lock();
+        if self.comes_back(&state) {
+            return;
+        }
+
+        state.is_replaced = true;
+        for warning in state.old_handle_warnings.drain(..) {
             warning.withdraw();
         }
     }
 
-    /// Rewrites the error of a call whose node is down, so that it says what became of the object.
-    pub(super) fn explain_loss(&self, error: Error, operation: String) -> Error {
-        let PeerState::Down(reason) = self.process.lifecycle.state() else {
+    /// Warns of the `error` of a call after a restart, if that has ended the object for good.
+    pub(super) fn warn_if_gone(&self, call: &CallName, caller: CallerKind, error: &mut Error) {
+        let mut state = self.state.lock();
+        if self.comes_back(&state) {
+            return;
+        }
+
+        let warning = if caller != CallerKind::Library {
+            not_run::warn_of_old_handle(&state.process, call, error)
+        } else if self.has_ended_by_test()
+            && !state.is_replaced
+            && state.old_handle_warnings.is_empty()
+        {
+            not_run::warn_of_old_handle_in_workload(&state.process, call, error)
+        } else {
+            return;
+        };
+        state.old_handle_warnings.push(warning);
+    }
+
+    /// Rewrites the error of a call whose `process` is down, so that it says what became of the
+    /// object.
+    pub(super) fn explain_loss(
+        &self,
+        process: &Arc<Incarnation>,
+        error: Error,
+        operation: String,
+    ) -> Error {
+        let PeerState::Down(reason) = process.lifecycle.state() else {
             return error;
         };
-
-        let (problem, hint) = if self.has_restarted() {
-            let problem = "the node has restarted since; its earlier process ended";
-            (problem, "make a new one with `hold_again()`")
-        } else {
-            let hint = "after a restart of the node, make a new one with `hold_again()`";
-            ("the node is down", hint)
+        let describe = |problem: &str| {
+            let end = process.explain(&reason);
+            let message = format!("the `{}` {problem}: {end}", self.type_name);
+            process.error(error.unwatched_kind().clone(), operation, message)
         };
-        let message = format!(
-            "the `{}` is gone, because {problem}: {}",
-            self.type_name,
-            self.process.explain(&reason)
-        );
-        self.process
-            .error(error.unwatched_kind().clone(), operation, message)
-            .hint(hint)
+
+        let has_restarted = !Arc::ptr_eq(&self.handle.current(), process);
+        let comes_back = self.comes_back(&self.state.lock());
+        if !has_restarted {
+            describe("is gone, because the node is down")
+                .hint("after `restart()`, make a new one with `hold_again()`")
+        } else if comes_back {
+            describe(&format!("{NOT_BACK_YET}; its earlier process ended"))
+        } else {
+            describe("is gone, because the node has restarted since; its earlier process ended")
+                .hint("make a new one with `hold_again()`")
+        }
+    }
+}
+
+const NOT_BACK_YET: &str = "has not come back since the restart of its node";
+
+impl ObjectState {
+    fn record_missed(&mut self, role: ObjectRole) {
+        self.is_missed = true;
+        self.is_unwanted |= role == ObjectRole::Release;
     }
 }
 
 impl Drop for HeldObject {
     fn drop(&mut self) {
-        let Some(last_sent) = *self.last_sent.lock() else {
+        if let Some(making) = self.first_making.get() {
+            MADE_OBJECTS.lock().remove(&making.key);
+        }
+
+        let state = self.state.lock();
+        let Some(last_sent) = state.last_sent else {
             return;
         };
-
         let usage = match last_sent {
-            _ if !*self.was_made.get_mut() => ObjectUsage::NotHeld,
+            _ if !state.is_made => ObjectUsage::NotHeld,
             ObjectRole::Release => ObjectUsage::NotHeld,
             ObjectRole::Borrow => ObjectUsage::Used,
             ObjectRole::Make if self.hand_over.get().is_some_and(HandOver::is_last_event) => {
@@ -152,7 +357,7 @@ impl Drop for HeldObject {
             ObjectRole::Make => ObjectUsage::Unused,
         };
         self.handle.launch_spec().owner.drop_object(DroppedObject {
-            process: Arc::clone(&self.process),
+            process: Arc::clone(&state.process),
             id: self.id,
             type_name: self.type_name,
             held_at: self.maker.name.location,

@@ -15,7 +15,7 @@ use peer_report::facts::timeline::ActivityKind;
 use serde::Serialize;
 
 use super::callee::{self, CallKind, Callee};
-use super::discard;
+use super::{discard, request_trace};
 use crate::options::Input;
 use crate::options::peer_kind::{Dialect, PeerKind};
 use crate::os;
@@ -160,6 +160,7 @@ pub(crate) fn cast(
     peer.check_running(operation)?;
     callee::check_has_code(peer, &callee.name, operation)?;
     discard::count_call();
+    request_trace::record_sent();
 
     if callee.name.closure.is_some() {
         let mut running = peer.link.cast_closures.lock();
@@ -343,6 +344,7 @@ fn send_frame(
     operation: impl Fn() -> String,
 ) -> Result<(), Error> {
     peer.check_running(&operation)?;
+    request_trace::record_sent();
     let is_sent = peer.link.outbox.send(frame);
     if is_sent {
         return Ok(());

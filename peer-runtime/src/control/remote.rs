@@ -61,11 +61,14 @@ pub(crate) use refuse_captures;
 /// These are [calls](Peer::call) like any other, with the same values, errors and time limit.
 ///
 /// # Calls take turns
-/// The calls of one object run one after the other, in the order in which they were sent. A call
-/// that has timed out keeps the object until it ends. So do not wait inside [`with`](Self::with)
-/// for something that only a later call can cause. A call that times out while it waits for its
-/// turn is a [warning](crate::Warning::Call). After a panic, the object stays as the closure has
+/// The calls of [`with`](Self::with) on one object run one after the other, in the order in which
+/// they were sent. A call that has timed out keeps the object until it ends. So do not wait inside
+/// `with` for something that only a later call can cause. A call that times out while it waits for
+/// its turn is a [warning](crate::Warning::Call). After a panic, the object stays as the closure has
 /// left it.
+///
+/// The calls of [`with_ref`](Self::with_ref) run concurrently, and take turns only with those of
+/// `with`.
 ///
 /// Other objects are not held up, even by code that blocks its thread. If a node has more than 256
 /// objects and running async closures, they share threads, and only an `await` lets the others run.
@@ -83,8 +86,20 @@ pub(crate) use refuse_captures;
 /// book's limits have the other exceptions. The objects of a failing test stay until its report has
 /// inspected the nodes.
 ///
-/// A kill, a stop or a restart of the node ends a held object without its destructor. Each later
-/// call fails with `is_noconnection`, and [`hold_again`](Self::hold_again) makes a new object.
+/// # Kills and restarts
+/// A kill, a stop or a restart of the node ends a held object without its destructor. Later calls
+/// fail with `is_noconnection`. After the test's own [`restart`](Peer::restart),
+/// [`hold_again`](Self::hold_again) makes a new object.
+///
+/// If a nemesis or the final phase of a history restarts the node, its objects *come back*, and
+/// their handles work again. The functions that made them run once more with the same arguments:
+/// after the test's `each` function, and one after the other, in the order in which the objects were
+/// made. If such a function returns an error, panics or hangs, the restart fails. It may take as
+/// long as the `recovery` of the nemesis or the history, or as the time limit of its `hold`.
+///
+/// An object does not come back if the test has dropped it, has called [`release`](Self::release)
+/// even in vain, or has restarted the node itself since it was made. Neither does an object that
+/// `each` has made, because `each` runs again.
 #[must_use = "the node drops the object with its last handle; keep it, as in `let _object = ..`"]
 pub struct Remote<T> {
     object: Arc<HeldObject>,
@@ -148,6 +163,47 @@ impl<T: 'static> Remote<T> {
         self.call(&object_closure::<F>(ObjectRole::Borrow, code, &args))
     }
 
+    /// Like [`with`](Self::with), but `function` gets `&T`, and runs concurrently with the other
+    /// calls of `with_ref`. Use it for a handle whose methods take `&self`, and for the requests of
+    /// a history, which finds no race between calls that take turns.
+    ///
+    /// If the call times out or its future is dropped, the node drops the future of `function`,
+    /// before a later call on this object begins. The function runs on only if the test drops the
+    /// result of [`Call::begin`] without ever awaiting it.
+    ///
+    /// ```test_harness
+    /// use peer::prelude::*;
+    /// use tokio::sync::Barrier;
+    ///
+    /// #[peer_test(nodes = 1)]
+    /// async fn two_calls_meet(nodes: Nodes) -> peer::Result {
+    ///     let barrier = nodes[0].hold(2, async |n| Ok(Barrier::new(n))).await?;
+    ///     let arrive = || barrier.with_ref((), async |barrier, ()| barrier.wait().await.is_leader());
+    ///
+    ///     let (first, second) = tokio::try_join!(arrive(), arrive())?;
+    ///     assert_ne!(first, second);
+    ///     Ok(())
+    /// }
+    /// ```
+    ///
+    /// The calls share the object's thread, as the futures of `join!` do. So they interleave at
+    /// their `await`s, and `T` need not be `Sync`. A call that blocks holds up the others.
+    ///
+    /// # Errors
+    /// The same as [`with`](Self::with).
+    #[doc(alias = "concurrent")]
+    #[track_caller]
+    pub fn with_ref<A, F, R, M>(&self, args: A, function: F) -> Call<R::Output>
+    where
+        A: Serialize + DeserializeOwned + 'static,
+        F: AsyncFn(&T, A) -> R,
+        R: RemoteResult<M>,
+    {
+        refuse_captures!(F);
+        let code = object_code::sharing(function);
+        self.call(&object_closure::<F>(ObjectRole::Borrow, code, &args))
+    }
+
     /// Drops the object in its node, after its earlier calls. The call ends once the destructor has
     /// returned.
     ///
@@ -197,7 +253,10 @@ impl<T: 'static> Remote<T> {
     }
 
     /// Makes a new object in the node's current process, with the closure and the arguments that
-    /// made this one. Use it after a restart. It does not release this object.
+    /// made this one. Use it after the test's own restart. It does not release this object.
+    ///
+    /// After a restart by a nemesis or by the final phase of a history, the object comes back by
+    /// itself. The first `hold_again` then only waits for that, and returns a handle to it.
     ///
     /// ```
     /// # #[tokio::main] async fn main() -> peer::Result {
@@ -212,6 +271,10 @@ impl<T: 'static> Remote<T> {
     /// # Errors
     /// The same as [`Peer::hold`].
     pub fn hold_again(&self) -> Call<Self> {
+        if self.object.has_unclaimed_comeback() {
+            return Self::hand_out(Arc::clone(&self.object));
+        }
+
         self.object.record_replacement();
         Self::make(&self.peer(), self.object.maker.clone())
     }
@@ -223,9 +286,17 @@ impl<T: 'static> Remote<T> {
 
     pub(crate) fn make(peer: &Peer, maker: ObjectClosure) -> Call<Self> {
         let object = HeldObject::new(Arc::clone(&peer.handle), type_name::<T>(), maker);
-        Call::making(object, |object| Self {
-            object,
-            object_type: PhantomData,
+        Self::hand_out(object)
+    }
+
+    /// Returns the call that makes `object` unless its node has it, and returns a handle to it.
+    fn hand_out(object: Arc<HeldObject>) -> Call<Self> {
+        Call::making(object, |object| {
+            object.record_handed_out();
+            Self {
+                object,
+                object_type: PhantomData,
+            }
         })
     }
 

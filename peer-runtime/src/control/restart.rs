@@ -12,7 +12,8 @@ use super::task::{StartKind, io_thread_ended_error};
 use super::{resolve, spawn};
 use crate::calls::drop_queue::PendingDrops;
 use crate::options::StartOptions;
-use crate::state::handle::{LaunchSpec, RestartGuard};
+use crate::state::each_function;
+use crate::state::handle::{LaunchSpec, RestartGuard, RestartedBy};
 use crate::state::machine::LifecycleRequest;
 use crate::verdicts::observation::Observation;
 
@@ -27,7 +28,7 @@ impl Peer {
     /// this boot. Calls in flight and waits for [`gone`](Self::gone) finish when the old process
     /// exits, and the old process's mailbox addresses become invalid. Messages that address a
     /// mailbox by name reach the new process. If the future is dropped, the restart continues. The
-    /// function `each` of `#[peer_test]` runs again, too.
+    /// function `each` of `#[peer_test]` runs again, too. The node's [objects](crate::Remote) end.
     ///
     /// # Errors
     /// The same errors as [`start`](crate::start), after which the peer is down and can be
@@ -108,13 +109,17 @@ impl Peer {
 }
 
 async fn restart(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), Error> {
-    restart_process(peer.clone(), options).await?;
+    restart_process(peer.clone(), options, RestartedBy::Test).await?;
     run_after_restart(&peer).await
 }
 
 /// The first half of a restart, which ends when the new process has booted. Fails at once if
 /// another restart of the peer is in progress.
-pub async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), Error> {
+pub async fn restart_process(
+    peer: Peer,
+    options: Option<Box<StartOptions>>,
+    by: RestartedBy,
+) -> Result<(), Error> {
     let Some(restart_guard) = RestartGuard::try_acquire(&peer.handle) else {
         let message = "another restart of the node is in progress";
         return Err(peer
@@ -139,7 +144,7 @@ pub async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> 
     // Run on the I/O thread, so that the restart continues if this future is dropped.
     let task = io_thread::run(async move {
         drops.wait().await;
-        let result = replace_process(&peer, new_spec).await;
+        let result = replace_process(&peer, new_spec, by).await;
         drop(restart_guard);
         result
     });
@@ -164,7 +169,8 @@ pub async fn run_after_restart(peer: &Peer) -> Result<(), Error> {
     };
 
     // Do not run the callback on the I/O thread, because the callback may need the test's runtime.
-    callback().await.map_err(|problem| {
+    let result = each_function::run_for(handle, callback()).await;
+    result.map_err(|problem| {
         let message = format!("the node started, but its `each` function failed: {problem}");
         handle
             .current()
@@ -174,7 +180,11 @@ pub async fn run_after_restart(peer: &Peer) -> Result<(), Error> {
 
 /// Stops the current process, spawns the next one, and waits for its boot. `new_spec` is `None` if
 /// the options stay the same.
-async fn replace_process(peer: &Peer, new_spec: Option<LaunchSpec>) -> Result<(), Error> {
+async fn replace_process(
+    peer: &Peer,
+    new_spec: Option<LaunchSpec>,
+    by: RestartedBy,
+) -> Result<(), Error> {
     let handle = &peer.handle;
     // Register this restart with the scope. If the scope ends meanwhile, it waits for the restart
     // and then stops the new process.
@@ -207,7 +217,7 @@ async fn replace_process(peer: &Peer, new_spec: Option<LaunchSpec>) -> Result<()
         .incarnation
         .console
         .note_fault(&format!("restarted by `{operation}`"));
-    handle.replace_incarnation(spawned.incarnation);
+    handle.replace_incarnation(spawned.incarnation, by);
 
     if let Err(error) = handle.register_with_owner() {
         abandon_current_process(peer).await;

@@ -19,6 +19,8 @@ pub struct CallName {
     pub(crate) closure: Option<ClosureSource>,
     /// The object that the call makes, uses or releases.
     pub(crate) object: Option<ObjectId>,
+    /// Whether the call shares its object with other such calls. Giving it up cancels it.
+    pub(crate) is_shared: bool,
     /// Whether the call drops its object, because the last handle is gone.
     pub(crate) is_drop: bool,
 }
@@ -56,6 +58,7 @@ impl CallName {
             rank: None,
             closure: None,
             object: None,
+            is_shared: false,
             is_drop: false,
         }
     }

@@ -58,6 +58,11 @@ impl CallAnswer {
         }
     }
 
+    /// Whether this answer proves that the function has not begun, and never will.
+    pub(crate) fn is_refusal_to_begin(&self) -> bool {
+        matches!(self, Self::Refused(..)) && !self.shows_beginning()
+    }
+
     /// Whether this answer proves that the function has begun.
     fn shows_beginning(&self) -> bool {
         match self {
@@ -165,20 +170,27 @@ impl CallTable {
         timed_out_callers
     }
 
-    /// For each object that has pending calls, returns the one that uses it now. That is the
-    /// earliest, because a node runs the calls of an object in the order in which they were sent.
-    fn object_users(&self) -> BTreeMap<ObjectId, &PendingCall> {
-        let mut users = BTreeMap::new();
+    /// Returns the calls that have their turn, for each object that has pending calls.
+    fn object_users(&self) -> BTreeMap<ObjectId, ObjectUsers<'_>> {
+        let mut by_object = BTreeMap::new();
         for call in self.pending.values() {
             let Some(object) = call.name.object else {
                 continue;
             };
-            let user = users.entry(object).or_insert(call);
-            if call.started_at < user.started_at {
-                *user = call;
+            let users = by_object.entry(object).or_insert(ObjectUsers {
+                first: call,
+                first_exclusive: None,
+            });
+
+            let is_earlier = |other: &PendingCall| call.started_at < other.started_at;
+            if is_earlier(users.first) {
+                users.first = call;
+            }
+            if !call.name.is_shared && users.first_exclusive.is_none_or(is_earlier) {
+                users.first_exclusive = Some(call);
             }
         }
-        users
+        by_object
     }
 
     fn caller_of(&mut self, seq: u64) -> Option<&mut WaitingCaller> {
@@ -193,6 +205,14 @@ impl CallTable {
     }
 }
 
+/// The earliest pending calls of an object. A node gives an object to its calls in the order in
+/// which they were sent, so the others can only wait for these.
+struct ObjectUsers<'a> {
+    first: &'a PendingCall,
+    /// The first call that does not share the object.
+    first_exclusive: Option<&'a PendingCall>,
+}
+
 pub(crate) struct PendingCall {
     pub(crate) name: CallName,
     pub(crate) started_at: Instant,
@@ -203,6 +223,8 @@ pub(crate) struct PendingCall {
     given_up_at: Option<Instant>,
     /// Whether the test has begun the call, and has never waited for its result.
     is_detached: bool,
+    /// Whether a request of a history has sent the call.
+    is_request: bool,
     /// Runs when the node answers.
     pub(crate) on_answer: Option<Box<dyn FnOnce() + Send>>,
 }
@@ -219,10 +241,19 @@ impl PendingCall {
         &*self.name.function == INTERNAL_QUERY
     }
 
-    /// Returns the earlier call that uses this call's object.
-    fn waits_for<'a>(&self, object_users: &BTreeMap<ObjectId, &'a Self>) -> Option<&'a Self> {
-        let user = *object_users.get(&self.name.object?)?;
-        (!std::ptr::eq(user, self)).then_some(user)
+    /// Returns the earlier call that keeps this call from its object.
+    fn waits_for<'a>(
+        &self,
+        object_users: &BTreeMap<ObjectId, ObjectUsers<'a>>,
+    ) -> Option<&'a Self> {
+        let users = object_users.get(&self.name.object?)?;
+        if self.name.is_shared {
+            users
+                .first_exclusive
+                .filter(|user| user.started_at <= self.started_at)
+        } else {
+            (!std::ptr::eq(users.first, self)).then_some(users.first)
+        }
     }
 
     /// Whether the test's code has waited for the result, and has given up.
@@ -346,6 +377,18 @@ impl PendingCalls {
         was_abandoned.then(|| user.name.clone())
     }
 
+    /// Records that a request of a history has sent the call `seq`. If that call has to wait for
+    /// another such call, returns the one of the two that does not share its object.
+    pub(crate) fn mark_as_request(&self, seq: u64) -> Option<CallName> {
+        let mut table = self.table.lock();
+        table.pending.get_mut(&seq)?.is_request = true;
+
+        let call = table.pending.get(&seq)?;
+        let user = call.waits_for(&table.object_users())?;
+        let exclusive = if call.name.is_shared { user } else { call };
+        user.is_request.then(|| exclusive.name.clone())
+    }
+
     /// Registers the call `seq`, and returns the receiver for its answer. If the node is already
     /// down, the receiver gets that answer at once.
     pub(crate) fn add(
@@ -374,6 +417,7 @@ impl PendingCalls {
             }),
             given_up_at: None,
             is_detached: false,
+            is_request: false,
             on_answer: None,
         };
         table.pending.insert(seq, call);

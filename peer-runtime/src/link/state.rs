@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::{OnceLock, Weak};
+use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
 use peer_node::diag::panic::RemoteBacktrace;
@@ -12,10 +13,14 @@ use super::call_name::CallName;
 use super::handshake::NodeHello;
 use super::late_results::LateResults;
 use super::outbox::Outbox;
-use super::pending_calls::PendingCalls;
+use super::pending_calls::{CallInFlight, PendingCalls};
 use super::probe::LinkProbe;
 use super::streams::IncomingStreams;
+use super::unanswered::UnansweredCalls;
 use crate::os;
+
+/// A report shows a cancelled call for this long, because its time-out may have failed the test.
+const CANCELLED_CALL_RETENTION: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub struct ControlLink {
@@ -28,6 +33,7 @@ pub struct ControlLink {
     pub(crate) streams: IncomingStreams,
     pub(crate) calls: PendingCalls,
     pub(crate) late_results: LateResults,
+    pub(crate) unanswered: UnansweredCalls,
     /// The closures that were cast and have not ended, by their numbers.
     pub(crate) cast_closures: Mutex<BTreeMap<u64, CallName>>,
     /// Weak references to the backtraces of the node's panics that may still be fetched.
@@ -50,6 +56,25 @@ impl ControlLink {
     /// Whether any caller in the origin is waiting for the result of a remote call to this peer.
     pub(crate) fn has_waiting_caller(&self) -> bool {
         self.calls.in_flight().iter().any(|call| call.has_caller)
+    }
+
+    /// Returns the calls in flight, and then one for each function that has just been cancelled.
+    pub(crate) fn calls_for_report(&self) -> Vec<CallInFlight> {
+        let mut calls = self.calls.in_flight();
+        for unanswered in self.unanswered.all() {
+            let name = unanswered.name;
+            let is_recent = unanswered.last_given_up_at.elapsed() < CANCELLED_CALL_RETENTION;
+            let is_listed = calls.iter().any(|call| call.name.function == name.function);
+            if name.is_shared && is_recent && !is_listed {
+                calls.push(CallInFlight {
+                    name,
+                    elapsed: unanswered.last_given_up_at - unanswered.first_sent_at,
+                    has_caller: false,
+                    waits_for: None,
+                });
+            }
+        }
+        calls
     }
 
     /// Whether the node runs the same executable as this process. False until its hello arrives.

@@ -10,9 +10,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::agree::Agreement;
-use super::selection;
+use super::{object_search, selection};
 use crate::calls::call_all::{CallAll, CallBatch, TryCallAll};
 use crate::calls::object::{ObjectClosure, ObjectRole};
+use crate::control::peer::Peer;
 use crate::control::remote::{Remote, object_closure, refuse_captures};
 
 /// Asks several objects together: those of [`hold_all`](crate::PeerSlice::hold_all), or any slice,
@@ -80,8 +81,8 @@ pub trait RemoteSlice<T: 'static>: sealed::Handles<T> {
     ///
     /// # Errors
     /// `is_timeout` after `limit`, with the last answers or errors. `is_badarg` if there are no
-    /// handles. Any other error ends the wait, also that of a node which is down, because its
-    /// object cannot come back. That error also shows what the other objects have answered.
+    /// handles. Any other error ends the wait, also that of a node which is down. That error also
+    /// shows what the other objects have answered.
     #[track_caller]
     fn agree<A, F, R, M>(
         &self,
@@ -115,6 +116,63 @@ pub trait RemoteSlice<T: 'static>: sealed::Handles<T> {
             caller: Location::caller(),
         };
         agreement.wait(move |_| call_each(&handles, &closure).into_call_all())
+    }
+
+    /// Asks these objects at once, as [`Remote::with_ref`] does, and returns the node of one that
+    /// says yes. It copes with nodes that are down, paused or cut off, so it can find the node that
+    /// has a role of a nemesis:
+    /// `.role("leader", || members.find_peer((), async |member, ()| member.leads()))`.
+    ///
+    /// `false`, `None` and any other default value mean no, and so does an error. Among the other
+    /// answers, the greatest wins, and among equal ones the first. So let a leader answer with
+    /// `Some(term)`, and a leader that does not know of its successor loses.
+    ///
+    /// ```test_harness
+    /// use peer::prelude::*;
+    ///
+    /// #[peer_test(nodes = 3)]
+    /// async fn the_newest_leader_wins(nodes: Nodes) -> peer::Result {
+    ///     let terms = nodes.hold_all((), async |me, ()| Ok(me.rank())).await?;
+    ///     nodes[2].pause().await?;
+    ///
+    ///     let leader = terms.find_peer((), async |term, ()| Some(*term)).await?;
+    ///     assert_eq!(leader.node(), nodes[1].node());
+    ///     Ok(())
+    /// }
+    /// ```
+    ///
+    /// A paused node is not asked. After the first yes, the other objects have 200 ms to answer.
+    /// This method asks only once; to wait for a yes, pass it to [`eventually`](crate::eventually).
+    ///
+    /// # Errors
+    /// `is_returned` if no object says yes within the time limit of a call. The error has the answer
+    /// or the error of each.
+    #[doc(alias = "leader", alias = "role")]
+    #[track_caller]
+    fn find_peer<A, F, R, M>(
+        &self,
+        args: A,
+        function: F,
+    ) -> impl Future<Output = Result<Peer, Error>> + use<Self, T, A, F, R, M>
+    where
+        A: Serialize + DeserializeOwned + 'static,
+        F: AsyncFn(&T, A) -> R,
+        R: RemoteResult<M, Output: Ord + Default + Debug>,
+    {
+        refuse_captures!(F);
+        const {
+            assert!(
+                size_of::<R>() != 0,
+                "the closure of `find_peer` returns nothing, so no object could say yes: remove \
+                 the `;` after its last expression"
+            )
+        }
+        let code = object_code::sharing(function);
+        let closure = object_closure::<F>(ObjectRole::Borrow, code, &args);
+
+        let handles = self.to_handles();
+        selection::warn_if_empty("find_peer", &handles);
+        object_search::find_peer::<T, R::Output>(handles, closure)
     }
 }
 

@@ -35,10 +35,11 @@ impl PeerSnapshot {
         }
 
         if self.peer.identity.kind == PeerKind::Erlang {
-            erlang::blocked_call_stacks(&self.peer, deadline)
-        } else {
-            node_queries::fetch_await_locations(&self.peer, deadline)
+            return erlang::blocked_call_stacks(&self.peer, deadline);
         }
+
+        let calls = self.calls.iter().map(|call| &call.name);
+        node_queries::fetch_waits(&self.peer, calls, deadline)
     }
 
     /// Asks the peer whether its own code has caught the most recent panic at this source location.

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use peer_base::diag::node_id::NodeId;
@@ -146,6 +146,15 @@ pub(crate) fn reserved_name(name: &str, location: Option<&HostLocation>) -> Stri
 pub type AfterRestart =
     Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), String>> + Send>> + Send + Sync>;
 
+/// Who has asked for a restart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RestartedBy {
+    /// The test's own code. Such a restart ends the objects of the node for good.
+    Test,
+    /// The nemesis or the final phase of a history, which then brings the objects back.
+    Library,
+}
+
 /// An entry in a linked list of launch specifications, from oldest to newest. Old entries are never
 /// freed, because [`Peer::options`](crate::Peer::options) returns references that live as long as
 /// the handle.
@@ -180,6 +189,7 @@ pub struct PeerHandle {
     /// Notified when a restart has replaced `current`.
     pub(crate) replaced: Notify,
     restarting: AtomicBool,
+    restarts_by_test: AtomicU64,
     pub(crate) after_restart: OnceLock<AfterRestart>,
 }
 
@@ -252,6 +262,7 @@ impl PeerHandle {
             current: Mutex::new(current),
             replaced: Notify::new(),
             restarting: AtomicBool::new(false),
+            restarts_by_test: AtomicU64::new(0),
             after_restart: OnceLock::new(),
         })
     }
@@ -277,8 +288,17 @@ impl PeerHandle {
         Arc::clone(&self.current.lock())
     }
 
+    /// How many of the peer's processes the test's own code has started by a restart.
+    pub(crate) fn restarts_by_test(&self) -> u64 {
+        self.restarts_by_test.load(Ordering::Acquire)
+    }
+
     /// Makes `new` the current process, and gives it the timeline of the earlier ones.
-    pub(crate) fn replace_incarnation(&self, new: Arc<Incarnation>) {
+    pub(crate) fn replace_incarnation(&self, new: Arc<Incarnation>, by: RestartedBy) {
+        if by == RestartedBy::Test {
+            self.restarts_by_test.fetch_add(1, Ordering::AcqRel);
+        }
+
         let old = self.current();
         let old_lifetime = old.identity.spawned_at..new.identity.spawned_at;
         let crashed_lifetime = old.has_crashed().then_some(old_lifetime);

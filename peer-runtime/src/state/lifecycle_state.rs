@@ -202,7 +202,7 @@ impl LifecycleState {
         *self.last_end_attempt.lock() = Some((operation, Moment::now()));
     }
 
-    pub(crate) fn has_end_attempt(&self) -> bool {
+    pub fn has_end_attempt(&self) -> bool {
         self.last_end_attempt.lock().is_some()
     }
 

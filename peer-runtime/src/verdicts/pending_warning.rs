@@ -25,6 +25,9 @@ pub enum WarningMessage {
     UncheckedHistory { was_checked_before: bool },
     /// A history is valid, but the checker has found this gap in what it covers.
     InHistory(String),
+    /// The requests of a history have waited for each other, because this call does not share its
+    /// object.
+    RequestsTookTurns(String),
     /// A client of a workload had no success at its end. `last` describes the client's last error.
     SilentClient {
         client: usize,
@@ -143,7 +146,7 @@ pub enum WarningMessage {
 impl WarningMessage {
     /// Whether this is a *note*: a test that is right can have it, so it fails no strict test.
     pub fn is_note(&self) -> bool {
-        matches!(self, Self::ClockNote(_))
+        matches!(self, Self::ClockNote(_) | Self::RequestsTookTurns(_))
     }
 
     /// The name of the node, if the warning is about its end, or a crash that it may have had.
@@ -232,6 +235,12 @@ impl fmt::Display for WarningMessage {
             | Self::Setup(message)
             | Self::SkipWentAhead(message)
             | Self::ClockNote(message) => f.write_str(message),
+            Self::RequestsTookTurns(call) => write!(
+                f,
+                "requests of a history have waited for each other in the call to {call}, because \
+                 the calls of `with` take turns; so the check cannot find a race within a node; to \
+                 run them concurrently, write `with_ref`"
+            ),
             Self::SilentClient { client, what, last } => {
                 write!(f, "client {client} {what}")?;
                 if let Some(error) = last {

@@ -195,6 +195,7 @@ impl Warning {
             UnclearAnswer { .. } => Self::Answer,
             UncheckedHistory { .. }
             | InHistory(_)
+            | RequestsTookTurns(_)
             | SilentClient { .. }
             | PoorRecovery { .. }
             | NotRestarted(_) => Self::History,

@@ -12,6 +12,7 @@ use peer_history::{CheckResult, Checker, Limits, Op, Verdict, file};
 use tokio::sync::oneshot;
 
 use super::log::{ClientTiming, OperationLog};
+use super::unsent;
 
 /// The time limit for the check of a history whose test has already failed.
 const LATE_CHECK_LIMIT: Duration = Duration::from_secs(5);
@@ -99,16 +100,28 @@ pub(super) fn check<C: Checker>(
 ) -> Verdict {
     // Search a copy of the operations, to avoid holding the lock. If the test times out during the
     // search, the test's report needs that lock.
-    let (operations, offset) = {
+    let (operations, seemingly_unsent, offset) = {
         let mut log = log.lock();
         log.begin_check();
         log.rules = rules;
-        (log.operations.clone(), log.offset)
+        (
+            log.operations.clone(),
+            log.seemingly_unsent.clone(),
+            log.offset,
+        )
     };
 
-    let checked = peer_history::decide::<C>(&operations, rules, limits, offset);
+    let decide =
+        |operations: &[Op<C>]| peer_history::decide::<C>(operations, rules, limits, offset);
+    let checked = decide(&operations);
     let verdict = checked.verdict.clone();
     log.lock().end_check(checked);
+
+    if verdict == Verdict::Valid
+        && let Some(excuse) = unsent::find_excuse::<C>(operations, &seemingly_unsent, decide)
+    {
+        log.lock().warn_of_gap(excuse);
+    }
     verdict
 }
 

@@ -10,6 +10,7 @@ use peer_base::text::truncate;
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{self, Deadline};
 use peer_history::{Checker, Outcome};
+use peer_runtime::calls::request_trace::{RequestProgress, RequestTrace};
 use peer_runtime::verdicts::observation::{ErrorConsumerGuard, PollingCode};
 
 use super::keys;
@@ -122,7 +123,16 @@ impl<C: Checker> Client<C> {
     /// dropped, the outcome is *unknown*. After a failure or a time-out, the result is `None`.
     /// `request` must not send anything before it is first polled; an `async fn` meets this
     /// requirement.
-    pub async fn call<E: Display>(
+    ///
+    /// The error of `request` is any type that implements `Display`, or a [`RequestError`], which
+    /// can say that the request was [aborted](RequestError::aborted). A request is also aborted if
+    /// it is itself a [`Call`](peer_runtime::Call) whose function provably never began, for example
+    /// because its node was down.
+    ///
+    /// An `async` block around such a call stays unknown, because it may have sent something else
+    /// before. If it failed without waiting for anything, and the history is valid only if it took
+    /// effect, the check gives a [warning](peer_runtime::Warning::History).
+    pub async fn call<E: Into<RequestError>>(
         &self,
         key: &str,
         input: C::Input,
@@ -132,8 +142,8 @@ impl<C: Checker> Client<C> {
             .await
     }
 
-    /// Like [`call`](Self::call), but the request can say that it was
-    /// [aborted](RequestError::aborted).
+    /// Like [`call`](Self::call) with the error type [`RequestError`], so that `?` works in an `async`
+    /// block without a type annotation.
     pub async fn try_call(
         &self,
         key: &str,
@@ -169,14 +179,18 @@ impl<C: Checker> Client<C> {
         request: Pin<Box<impl Future<Output = Result<T, E>>>>,
         to_output: impl FnOnce(&T) -> C::Output,
     ) -> Option<T> {
+        let mut trace = RequestTrace::default();
         let send = async {
             let invocation = self.invoke(key, input);
-            let reply = self.wait_for_reply(request).await;
+            let reply = self.wait_for_reply(trace.watch(request)).await;
             (invocation, reply)
         };
         // The errors of the request go to the history, so they must not count as the test having
         // noticed a crash.
         let (invocation, reply) = PollingCode::Library.run(send).await;
+        if let Some(call) = trace.exclusive_call.take() {
+            self.0.log.lock().note_turns(call);
+        }
 
         match reply {
             Ok(Ok(reply)) => {
@@ -185,7 +199,7 @@ impl<C: Checker> Client<C> {
                 Some(reply)
             }
             Ok(Err(error)) => {
-                self.record_error(invocation, error.into());
+                self.record_error(invocation, error.into(), trace.progress());
                 None
             }
             Err(waited) => {
@@ -196,8 +210,21 @@ impl<C: Checker> Client<C> {
         }
     }
 
-    fn record_error(&self, invocation: Invocation<C>, error: RequestError) {
+    fn record_error(
+        &self,
+        invocation: Invocation<C>,
+        error: RequestError,
+        progress: RequestProgress,
+    ) {
+        if progress == RequestProgress::NeverBegan {
+            invocation.fail(error.why);
+            return;
+        }
+
         if !error.is_aborted {
+            if progress == RequestProgress::SeemsUnsent {
+                self.0.log.lock().seemingly_unsent.push(invocation.index);
+            }
             invocation.unknown(error.why);
             return;
         }

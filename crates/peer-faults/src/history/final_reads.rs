@@ -9,6 +9,7 @@ use peer_base::util::timeouts::{self, Deadline};
 use peer_history::{Checker, Op};
 use peer_node::diag::error::{DetailedKind, Error};
 use peer_node::diag::failure::{Failure, Result};
+use peer_runtime::calls::comeback::ComebackLimit;
 use peer_runtime::verdicts::observation::PollingCode;
 
 use super::any_history::scale_limit;
@@ -31,7 +32,8 @@ impl<C: Checker> History<C> {
     /// that the check compares the replicas.
     ///
     /// Healing ends the faults of the network, disks and clocks, resumes paused peers, and restarts
-    /// the peers that the test has killed or powered off. A peer that was stopped, or that exited,
+    /// the peers that the test has killed or powered off, with their
+    /// [objects](peer_runtime::Remote#kills-and-restarts). A peer that was stopped, or that exited,
     /// stays down. So does a killed peer whose name another peer has taken, and the test prints a
     /// line about it. The peers of a group are left alone.
     ///
@@ -101,7 +103,11 @@ impl<C: Checker> History<C> {
 
         let heal = self.log.lock().owner.as_ref().map(|owner| owner.heal);
         if let Some(heal) = heal {
-            heal().await?;
+            heal(ComebackLimit {
+                time: scale_limit(self.recovery),
+                hint: "if the function needs more time, raise `History::recovery`",
+            })
+            .await?;
         }
 
         let mut states: Vec<S> = (0..client_count).map(create_state).collect();
@@ -178,12 +184,23 @@ impl<C: Checker> History<C> {
         }
 
         failures.sort_by_key(|failure| failure.rank);
-        let lines: Vec<String> = failures
+        let mut lines: Vec<String> = failures
             .iter()
             .map(|failure| format!("client {} {}", failure.rank, failure.message))
             .collect();
-        Err(final_phase_error(DetailedKind::Timeout, lines.join("\n"))
-            .hint("if the cluster needs more time, raise `History::recovery`"))
+        let find_obstacles = self.log.lock().owner.as_ref().map(|it| it.find_obstacles);
+        let obstacles = match find_obstacles {
+            Some(find) => find(scale_limit(self.recovery)).await,
+            None => Vec::new(),
+        };
+        lines.extend(obstacles.iter().map(ToString::to_string));
+
+        let error = final_phase_error(DetailedKind::Timeout, lines.join("\n"));
+        if obstacles.is_empty() {
+            Err(error.hint("if the cluster needs more time, raise `History::recovery`"))
+        } else {
+            Err(error)
+        }
     }
 
     /// Reads all keys through one client. Stops at the first key that it cannot read in time.

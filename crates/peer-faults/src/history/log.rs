@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 use peer_base::util::mutex::Mutex;
 use peer_history::{CheckResult, Checker, Limits, Op, Operation, Outcome};
 use peer_node::diag::error::Error;
+use peer_runtime::calls::comeback::ComebackLimit;
+use peer_runtime::calls::obstacles::Obstacle;
 use peer_runtime::verdicts::incidents::Incidents;
 use peer_runtime::verdicts::observation::ErrorConsumers;
 use peer_runtime::verdicts::pending_warning::{PendingWarning, WarningMessage};
@@ -40,10 +42,13 @@ pub(crate) struct HistoryOwner {
     /// Returns the seed for the random choices of this history's clients.
     pub(crate) seed: Box<dyn Fn() -> u64 + Send>,
     /// Ends all faults of the calling test.
-    pub(crate) heal: fn() -> Healing,
+    pub(crate) heal: fn(ComebackLimit) -> Healing,
+    /// Finds what has kept the peers of the calling test from serving calls for this time.
+    pub(crate) find_obstacles: fn(Duration) -> ObstacleSearch,
 }
 
 pub(crate) type Healing = Pin<Box<dyn Future<Output = Result<(), Error>> + Send>>;
+pub(crate) type ObstacleSearch = Pin<Box<dyn Future<Output = Vec<Obstacle>> + Send>>;
 
 /// The permission for one request to wait beyond its time-out.
 pub(super) struct ExtendedWait {
@@ -61,6 +66,8 @@ pub(super) struct OperationLog<C: Checker> {
     /// The time of the last event.
     last_timestamp: Duration,
     pub(super) operations: Vec<Op<C>>,
+    /// The indexes of the unknown operations whose requests seem to have sent nothing.
+    pub(super) seemingly_unsent: Vec<usize>,
     /// How many of the operations have succeeded.
     pub(super) successes: usize,
     /// For each client, when its last successful operation began.
@@ -93,6 +100,8 @@ struct Warnings {
     coverage_gaps: Vec<PendingWarning>,
     /// The clients that have not recovered, by rank.
     silent: HashMap<usize, PendingWarning>,
+    /// Present once requests have waited for each other.
+    turns: Option<PendingWarning>,
 }
 
 pub(super) type SharedLog<C> = Arc<Mutex<OperationLog<C>>>;
@@ -105,6 +114,7 @@ impl<C: Checker> OperationLog<C> {
             offset: Duration::ZERO,
             last_timestamp: last_end.unwrap_or_default(),
             operations,
+            seemingly_unsent: Vec::new(),
             successes: 0,
             last_successes: HashMap::new(),
             choices: Choices::new(C::SPANS_KEYS),
@@ -204,6 +214,19 @@ impl<C: Checker> OperationLog<C> {
         })
     }
 
+    /// Notes, only once, that requests have waited for each other because of this call.
+    pub(super) fn note_turns(&mut self, call: String) {
+        if self.warnings.turns.is_none() {
+            self.warnings.turns = self.raise_warning(WarningMessage::RequestsTookTurns(call));
+        }
+    }
+
+    /// Warns that the last check has not covered something. The next check withdraws that.
+    pub(super) fn warn_of_gap(&mut self, gap: String) {
+        let warning = self.raise_warning(WarningMessage::InHistory(gap));
+        self.warnings.coverage_gaps.extend(warning);
+    }
+
     pub(super) fn is_unchecked(&self) -> bool {
         self.warnings.unchecked.is_some()
     }
@@ -222,9 +245,7 @@ impl<C: Checker> OperationLog<C> {
             warning.withdraw();
         }
         for gap in &checked.coverage_gaps {
-            if let Some(warning) = self.raise_warning(WarningMessage::InHistory(gap.to_string())) {
-                self.warnings.coverage_gaps.push(warning);
-            }
+            self.warn_of_gap(gap.to_string());
         }
 
         self.checked = Some(checked);

@@ -21,8 +21,7 @@ use std::fmt::Display;
 ///     }
 /// }
 /// ```
-// This type does not implement `Display`. That permits the conversion from every type that does,
-// and prevents the methods that take any error from recording an abort as unknown.
+// This type does not implement `Display`. That permits the conversion from every type that does.
 #[derive(Clone, Debug)]
 pub struct RequestError {
     pub(super) is_aborted: bool,

@@ -1,6 +1,6 @@
 //! The methods with which a client records the operations of the built-in checkers.
 
-use std::fmt::{Debug, Display};
+use std::fmt::Debug;
 use std::hash::Hash;
 use std::ops::RangeInclusive;
 
@@ -21,7 +21,7 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
     Client<Registers<V>>
 {
     /// Records a read. `request` returns `None` for an empty register.
-    pub async fn read<E: Display>(
+    pub async fn read<E: Into<RequestError>>(
         &self,
         key: &str,
         request: impl Future<Output = Result<Option<V>, E>>,
@@ -33,7 +33,7 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
     }
 
     /// Records a write.
-    pub async fn write<E: Display>(
+    pub async fn write<E: Into<RequestError>>(
         &self,
         key: &str,
         value: V,
@@ -44,7 +44,7 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
     }
 
     /// Records a delete.
-    pub async fn delete<E: Display>(
+    pub async fn delete<E: Into<RequestError>>(
         &self,
         key: &str,
         request: impl Future<Output = Result<(), E>>,
@@ -53,7 +53,7 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
     }
 
     /// Records a compare-and-set. `request` returns whether the register had the value `old`.
-    pub async fn compare_and_set<E: Display>(
+    pub async fn compare_and_set<E: Into<RequestError>>(
         &self,
         key: &str,
         old: Option<V>,
@@ -70,7 +70,7 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
 /// Each of these methods records `request` as [`call`](Self::call) does.
 impl Client<KeyValue> {
     /// Records a get. `request` returns `""` for a missing key.
-    pub async fn get<E: Display>(
+    pub async fn get<E: Into<RequestError>>(
         &self,
         key: &str,
         request: impl Future<Output = Result<String, E>>,
@@ -80,7 +80,7 @@ impl Client<KeyValue> {
     }
 
     /// Records a put.
-    pub async fn put<E: Display>(
+    pub async fn put<E: Into<RequestError>>(
         &self,
         key: &str,
         value: &str,
@@ -91,7 +91,7 @@ impl Client<KeyValue> {
     }
 
     /// Records an append.
-    pub async fn append<E: Display>(
+    pub async fn append<E: Into<RequestError>>(
         &self,
         key: &str,
         value: &str,
@@ -105,7 +105,7 @@ impl Client<KeyValue> {
 /// Each of these methods records `request` as [`call`](Self::call) does.
 impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Client<Set<T>> {
     /// Records an add.
-    pub async fn add<E: Display>(
+    pub async fn add<E: Into<RequestError>>(
         &self,
         key: &str,
         element: T,
@@ -118,7 +118,7 @@ impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
     }
 
     /// Records a read of all elements.
-    pub async fn read<E: Display>(
+    pub async fn read<E: Into<RequestError>>(
         &self,
         key: &str,
         request: impl Future<Output = Result<Vec<T>, E>>,
@@ -132,7 +132,7 @@ impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
 impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Client<Log<V>> {
     /// Records an append. `request` returns the offset of the record, or `None` if the server does
     /// not reveal it.
-    pub async fn append<O: Into<Option<u64>> + Copy, E: Display>(
+    pub async fn append<O: Into<Option<u64>> + Copy, E: Into<RequestError>>(
         &self,
         key: &str,
         value: V,
@@ -146,7 +146,7 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
 
     /// Records a poll. `request` returns the offsets and values of any number of records, beginning
     /// with the first one at or after the offset `from`.
-    pub async fn poll<E: Display>(
+    pub async fn poll<E: Into<RequestError>>(
         &self,
         key: &str,
         from: u64,
@@ -160,7 +160,7 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
 
     /// Records a read of the whole log. `request` returns the offsets and values of all records. If
     /// the server has no offsets, number the records by their position.
-    pub async fn read<E: Display>(
+    pub async fn read<E: Into<RequestError>>(
         &self,
         key: &str,
         request: impl Future<Output = Result<Vec<(u64, V)>, E>>,

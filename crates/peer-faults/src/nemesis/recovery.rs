@@ -19,6 +19,7 @@ use peer_runtime::verdicts::warning::Warning;
 
 use super::nodes::evidence::{FaultEvidence, nemesis_error};
 use super::trial::Trial;
+use crate::healing::find_obstacles;
 use crate::history::{AnyHistory, ChangeCounts, ClientTiming, find_violation};
 
 /// How many operations of each history must succeed between two episodes, unless the test sets
@@ -240,6 +241,8 @@ impl Recovery {
                 down.join(", ")
             ));
         }
+        let obstacles = find_obstacles(nodes, self.limit).await;
+        lines.extend(obstacles.iter().map(ToString::to_string));
         let error = evidence.with_files(nemesis_error(DetailedKind::Timeout, lines.join("\n")));
 
         for history in self.histories() {
@@ -248,7 +251,8 @@ impl Recovery {
             }
         }
 
-        let may_need_more_time = !evidence.has_destroyed_data() && down.len() != nodes.len();
+        let may_need_more_time =
+            !evidence.has_destroyed_data() && down.len() != nodes.len() && obstacles.is_empty();
         if may_need_more_time {
             error.hint("if the cluster needs more time, raise `Nemesis::recovery`")
         } else {

@@ -283,6 +283,10 @@ fn attach_history(history: Arc<dyn AnyHistory>) -> Option<HistoryOwner> {
         error_consumers: Arc::clone(scope.error_consumers()),
         incidents: Arc::clone(scope.incidents()),
         seed,
-        heal: || Box::pin(crate::healing::heal_all()),
+        heal: |limit| Box::pin(crate::healing::heal_all(limit)),
+        find_obstacles: |period| {
+            let peers = scope::scope().peer_handles();
+            Box::pin(async move { crate::healing::find_obstacles(&peers, period).await })
+        },
     })
 }

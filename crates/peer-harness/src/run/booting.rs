@@ -11,6 +11,7 @@ use peer_runtime::Member;
 use peer_runtime::control::peer::Peer;
 use peer_runtime::options::StartOptions;
 use peer_runtime::scope::{Nodes, Scope, ct_peer_labelled};
+use peer_runtime::state::each_function;
 use peer_runtime::state::handle::{AfterRestart, PeerHandle};
 
 use crate::concurrent_boot::{self, BootErrorOrder, BootProgress};
@@ -58,7 +59,7 @@ impl BootingNodes {
         if let Some(each) = self.test.each {
             for (rank, node) in nodes.iter().enumerate() {
                 progress.lock().rank_in_each = Some(rank);
-                each(node.clone(), rank)
+                each_function::run_for(&node.handle, each(node.clone(), rank))
                     .await
                     .map_err(UnresolvedProblem::Error)?;
                 let callback = restart_callback(each, Arc::downgrade(&node.handle), rank);

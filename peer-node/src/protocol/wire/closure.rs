@@ -1,13 +1,13 @@
 //! How a message names a closure, and what the node passes to it.
 //!
 //! The code is not the user's closure itself, but a wrapper that also decodes the arguments and
-//! encodes the result. So it has one of three signatures, whatever the user's types are.
+//! encodes the result. So it has one of four signatures, whatever the user's types are.
 
 use std::any::Any;
 
 use peer_base::os::portable_fn::{LocalFuture, PortableFn};
 use serde::{Deserialize, Serialize};
-use tokio::sync::OwnedMutexGuard;
+use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard};
 
 use super::refusal::CallResult;
 
@@ -18,9 +18,17 @@ pub struct ObjectId(pub u64);
 /// The place of an object. It is empty before the object is made, and after it is released.
 pub(crate) type ObjectSlot = Option<Box<dyn Any>>;
 
+pub(crate) type ExclusiveRequest = (ClosureRequest, OwnedRwLockWriteGuard<ObjectSlot>);
+pub(crate) type SharedRequest = (ClosureRequest, OwnedRwLockReadGuard<ObjectSlot>);
+
 /// The code of a closure that makes, uses or releases an object.
-pub type ObjectCode =
-    PortableFn<(ClosureRequest, OwnedMutexGuard<ObjectSlot>), LocalFuture<CallResult>>;
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ObjectCode {
+    /// No other call of the object runs beside this code.
+    Exclusive(PortableFn<ExclusiveRequest, LocalFuture<CallResult>>),
+    /// Other shared code may run beside this code, and the origin can cancel it.
+    Shared(PortableFn<SharedRequest, LocalFuture<CallResult>>),
+}
 
 /// The code that a node runs for a closure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -208,8 +208,8 @@ pub enum ToPeer<'a> {
     /// Calls or casts a closure or a plain function. The payload is its arguments, and `name` is
     /// only for reports. A cast ends with an empty `Reply`, so that reports know what still runs.
     ///
-    /// This message, `DropObject` and `NotifyBegin` go only to a node of the same build, so their
-    /// bytes may change.
+    /// This message and the following ones go only to a node of the same build, so their bytes may
+    /// change.
     Closure {
         seq: u64,
         is_cast: bool,
@@ -221,6 +221,10 @@ pub enum ToPeer<'a> {
     DropObject { seq: u64, id: ObjectId },
     /// Asks for a [`ToOrigin::Begun`] about the call `seq`, which follows this message.
     NotifyBegin { seq: u64 },
+    /// Drops the future of the call `seq`, which shares the object `id`, unless that call has ended.
+    Cancel { seq: u64, id: ObjectId },
+    /// Like `AwaitLocations`, for the last cancelled call of each function.
+    CancelledLocations { seq: u64 },
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
@@ -276,6 +280,8 @@ pub enum ToOrigin<'a> {
     Lost { text: &'a str },
     /// The function of the call `seq` has begun. Its reply may overtake this message.
     Begun { seq: u64 },
+    /// The node has dropped the future of the call `seq`, which thus gets no reply.
+    Cancelled { seq: u64 },
 }
 
 /// The error for a frame that does not contain a valid message.

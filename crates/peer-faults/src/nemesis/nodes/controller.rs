@@ -8,7 +8,7 @@
 //! kill A begins   lock, kill the process, hold `Down`, unlock
 //! kill A ends     lock, release the hold, spawn a process, unlock, wait for the boot
 //! kill B begins   lock, kill the booting process, which ends the wait of A, hold `Down`, unlock
-//! kill B ends     lock, release the hold, spawn a process, unlock, wait for the boot, run `each`
+//! kill B ends     lock, release the hold, spawn a process, unlock, wait for the boot, prepare the node
 //! ```
 
 use std::pin::pin;
@@ -17,15 +17,17 @@ use std::time::Duration;
 
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::Deadline;
-use peer_node::diag::error::Error;
+use peer_node::diag::error::{DetailedKind, Error};
+use peer_runtime::calls::comeback::{ComebackLimit, bring_back_objects};
 use peer_runtime::control::peer::Peer;
 use peer_runtime::control::restart::{restart_process, run_after_restart};
+use peer_runtime::state::handle::RestartedBy;
 use tokio::sync::{Mutex, MutexGuard, watch};
 
 use super::holds::{Hold, Holds, Remedy};
 
-/// The pause before an `each` function that has failed runs again.
-const EACH_RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// The pause before a function of the test that has failed after a restart runs again.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct NodeController {
     pub(super) node: Peer,
@@ -115,8 +117,8 @@ impl NodeController {
         }
     }
 
-    /// Restarts the node, and runs the test's `each` function for it. It is no error if a fault
-    /// takes the new process down meanwhile.
+    /// Restarts the node, runs the test's `each` function for it, and brings its objects back. It is
+    /// no error if a fault takes the new process down meanwhile.
     async fn restart(&self, holds: MutexGuard<'_, Holds>) -> Result<(), Error> {
         let _restarting = self.restart_lock.lock().await;
         self.is_restart_cut_short.send_replace(false);
@@ -137,7 +139,15 @@ impl NodeController {
         };
         let prepare = async {
             booted?;
-            self.run_each_function().await
+            self.retry_if_hindered(|| run_after_restart(&self.node))
+                .await?;
+            match self.retry_if_hindered(|| self.bring_back_objects()).await {
+                // The workload has ended the new process.
+                Err(error) if error.is_noconnection() && process.lifecycle.has_end_attempt() => {
+                    Ok(())
+                }
+                brought_back => brought_back,
+            }
         };
         let prepared = tokio::select! {
             biased;
@@ -157,7 +167,11 @@ impl NodeController {
     /// Starts a new process, and waits for its boot. Unlocks `holds` as soon as the process exists.
     async fn boot(&self, holds: MutexGuard<'_, Holds>) -> Result<(), Error> {
         let spawned = self.node.handle.next_process();
-        let mut booting = pin!(restart_process(self.node.clone(), None));
+        let mut booting = pin!(restart_process(
+            self.node.clone(),
+            None,
+            RestartedBy::Library
+        ));
 
         tokio::select! {
             booted = &mut booting => booted,
@@ -168,17 +182,30 @@ impl NodeController {
         }
     }
 
-    /// Runs the test's `each` function. If it fails during another fault, repeats it while the
-    /// cluster recovers from that fault.
-    async fn run_each_function(&self) -> Result<(), Error> {
+    async fn bring_back_objects(&self) -> Result<(), Error> {
+        let limit = ComebackLimit {
+            time: self.recovery,
+            hint: "if the function needs more time, raise `Nemesis::recovery`",
+        };
+        bring_back_objects(&self.node.handle, limit).await
+    }
+
+    /// Runs a function of the test. If it returns an error during another fault, repeats it while
+    /// the cluster recovers from that fault.
+    async fn retry_if_hindered<F>(&self, attempt: impl Fn() -> F) -> Result<(), Error>
+    where
+        F: Future<Output = Result<(), Error>>,
+    {
         let allowances = self.node.handle.allowances();
 
         // Without another fault, the first error is final.
         let mut retry_deadline = Deadline::after(Duration::ZERO);
         loop {
-            let attempt = run_after_restart(&self.node);
-            let (result, was_hindered) = allowances.track_hindrance(attempt).await;
-            if result.is_ok() {
+            let (result, was_hindered) = allowances.track_hindrance(attempt()).await;
+            let has_returned_error = result
+                .as_ref()
+                .is_err_and(|error| *error.unwatched_kind() == DetailedKind::Returned);
+            if !has_returned_error {
                 return result;
             }
 
@@ -189,7 +216,7 @@ impl NodeController {
             } else if retry_deadline.remaining().is_zero() {
                 return result;
             } else {
-                io_thread::sleep(EACH_RETRY_PAUSE).await;
+                io_thread::sleep(RETRY_PAUSE).await;
             }
         }
     }

@@ -1,0 +1,21 @@
+//! Tells whether the caller runs in the function that the argument `each` of `#[peer_test]` names.
+
+use std::sync::Arc;
+
+use super::handle::PeerHandle;
+
+tokio::task_local! {
+    /// The peer for which that function runs.
+    static PREPARED_PEER: Arc<PeerHandle>;
+}
+
+/// Runs `each`, which is the call of that function for `peer`.
+pub async fn run_for<F: Future>(peer: &Arc<PeerHandle>, each: F) -> F::Output {
+    PREPARED_PEER.scope(Arc::clone(peer), each).await
+}
+
+pub(crate) fn is_running_for(peer: &PeerHandle) -> bool {
+    PREPARED_PEER
+        .try_with(|prepared| prepared.is_same_peer(peer))
+        .unwrap_or(false)
+}
