@@ -10,7 +10,8 @@ use super::call::Call;
 
 impl<R> Call<R> {
     /// Sends the call, and waits until its function has begun in the node. Await the result of that
-    /// to get the function's result, or drop it to let the function run on by itself.
+    /// to get the function's result, or drop it to let the function run on by itself. That holds for
+    /// [`with_ref`](crate::Remote::with_ref), too, unless the test has begun to await the result.
     ///
     /// Use it to kill, pause or cut off a node in the middle of a function:
     ///

@@ -32,6 +32,7 @@ use super::send::{self, EncodedCall};
 use super::spawned_tasks::{self, TokioTaskId};
 use super::{callee, connection, discard, lost_errors, node_queries, request_trace};
 use crate::link::pending_calls::{CallAnswer, CallName, CallerKind, ReceivedAnswer};
+use crate::link::unanswered::Unanswered;
 use crate::options::poll_result;
 use crate::state::address;
 use crate::state::incarnation::Incarnation;
@@ -509,8 +510,12 @@ impl UntypedCall {
     /// Records that the caller no longer waits for this sent call. Cancels it if it shares an object.
     fn give_up(&self, SentCall { seq, at }: SentCall) {
         let link = &self.peer.link;
-        link.unanswered
-            .record_given_up(&self.name, at, Instant::now());
+        link.unanswered.record_given_up(Unanswered {
+            name: self.name.clone(),
+            first_sent_at: at,
+            last_given_up_at: Instant::now(),
+            waited_for: link.calls.waits_for(seq),
+        });
 
         let Some(id) = self.name.object.filter(|_| self.name.is_shared) else {
             return;

@@ -7,8 +7,6 @@ use std::time::{Duration, Instant};
 use peer_base::util::timeouts::format_tenths;
 
 use super::{node_queries, object};
-use crate::link::call_name::CallName;
-use crate::link::pending_calls::CallInFlight;
 use crate::state::handle::PeerHandle;
 
 /// A reason why the calls to a node fail, and will go on failing.
@@ -45,10 +43,9 @@ pub async fn find_obstacles(peer: &Arc<PeerHandle>, period: Duration) -> Vec<Obs
         .collect();
 
     let now = Instant::now();
-    let in_flight = process.link.calls.in_flight();
     let mut named = Vec::new();
     for unanswered in process.link.unanswered.all() {
-        let user_of_object = find_user_of_object(&in_flight, &unanswered.name);
+        let user_of_object = unanswered.waited_for.as_ref();
         let hung = user_of_object.unwrap_or(&unanswered.name);
         if !unanswered.has_hung(period, now) || named.contains(&hung.function) {
             continue;
@@ -68,14 +65,6 @@ pub async fn find_obstacles(peer: &Arc<PeerHandle>, period: Duration) -> Vec<Obs
         .into_iter()
         .map(|kind| Obstacle { node: node(), kind })
         .collect()
-}
-
-/// Returns the call that keeps the calls of this function from their object.
-fn find_user_of_object<'a>(in_flight: &'a [CallInFlight], name: &CallName) -> Option<&'a CallName> {
-    in_flight
-        .iter()
-        .filter(|call| call.name.function == name.function)
-        .find_map(|call| call.waits_for.as_ref())
 }
 
 impl fmt::Display for Obstacle {
@@ -100,7 +89,7 @@ impl fmt::Display for Obstacle {
                 }
                 if *keeps_object {
                     f.write_str(
-                        "; later calls wait for its object, which they would not with `with_ref`",
+                        "; later calls wait for its object; calls of `with_ref` do not wait for each other",
                     )?;
                 }
                 Ok(())

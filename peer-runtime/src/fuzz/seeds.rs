@@ -184,6 +184,13 @@ fn frames_to_peer() -> Vec<Vec<u8>> {
         frame(&ToPeer::NotifyBegin { seq: 3 }, &[]),
         frame(&closure, &[0]),
         frame(
+            &ToPeer::Cancel {
+                seq: 3,
+                id: ObjectId(7),
+            },
+            &[],
+        ),
+        frame(
             &ToPeer::DropObject {
                 seq: 4,
                 id: ObjectId(7),

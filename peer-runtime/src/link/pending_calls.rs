@@ -360,7 +360,9 @@ impl PendingCalls {
     /// Returns the earlier call on the same object, if the call `seq` waits for one.
     pub(crate) fn waits_for(&self, seq: u64) -> Option<CallName> {
         let table = self.table.lock();
-        let user = table.pending.get(&seq)?.waits_for(&table.object_users())?;
+        let call = table.pending.get(&seq)?;
+        call.name.object?;
+        let user = call.waits_for(&table.object_users())?;
         Some(user.name.clone())
     }
 

@@ -70,7 +70,7 @@ impl ControlLink {
                     name,
                     elapsed: unanswered.last_given_up_at - unanswered.first_sent_at,
                     has_caller: false,
-                    waits_for: None,
+                    waits_for: unanswered.waited_for,
                 });
             }
         }

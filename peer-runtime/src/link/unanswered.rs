@@ -21,6 +21,8 @@ pub(crate) struct Unanswered {
     pub(crate) name: CallName,
     pub(crate) first_sent_at: Instant,
     pub(crate) last_given_up_at: Instant,
+    /// The call that has kept the last of these calls from its object.
+    pub(crate) waited_for: Option<CallName>,
 }
 
 impl Unanswered {
@@ -31,16 +33,13 @@ impl Unanswered {
 }
 
 impl UnansweredCalls {
-    pub(crate) fn record_given_up(&self, call: &CallName, sent_at: Instant, now: Instant) {
+    /// Adds `call`, which describes a single call, to the earlier ones of its function.
+    pub(crate) fn record_given_up(&self, mut call: Unanswered) {
         let mut functions = self.0.lock();
-        let unanswered = functions
-            .entry(Arc::clone(&call.function))
-            .or_insert_with(|| Unanswered {
-                name: call.clone(),
-                first_sent_at: sent_at,
-                last_given_up_at: now,
-            });
-        unanswered.last_given_up_at = now;
+        if let Some(earlier) = functions.get(&call.name.function) {
+            call.first_sent_at = call.first_sent_at.min(earlier.first_sent_at);
+        }
+        functions.insert(Arc::clone(&call.name.function), call);
     }
 
     pub(crate) fn record_answer(&self, call: &CallName) {
@@ -67,8 +66,14 @@ mod tests {
         };
 
         let write = CallName::new("write");
-        calls.record_given_up(&write, at(0), at(1));
-        calls.record_given_up(&write, at(9), at(10));
+        for sent in [0, 9] {
+            calls.record_given_up(Unanswered {
+                name: write.clone(),
+                first_sent_at: at(sent),
+                last_given_up_at: at(sent + 1),
+                waited_for: None,
+            });
+        }
         assert!(!has_hung(10), "it has only just begun to hang");
         assert!(has_hung(20));
         assert!(!has_hung(50), "nothing has asked it lately");

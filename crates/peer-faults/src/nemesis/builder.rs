@@ -196,7 +196,8 @@ impl<'a> Nemesis<'a> {
     ///
     /// Before other faults, the nemesis calls `find` once, and drops the call after 500 ms. The
     /// report then shows the roles that a fault has hit, and a replay aims at their new holders. So
-    /// `find` must cope with nodes that are down or paused. Two calls never run at once.
+    /// `find` must cope with nodes that are down or paused. Two calls never run at once. To ask
+    /// objects, use [`find_peer`](peer_runtime::RemoteSlice::find_peer), which does.
     pub fn role<F>(mut self, name: &str, find: impl Fn() -> F + 'a) -> Self
     where
         F: Future<Output: Look<Found: Borrow<Peer>>> + 'a,
@@ -361,6 +362,8 @@ impl<'a> Nemesis<'a> {
     ///   example with a panic.
     /// - No operation or no change succeeded, or no node had the targeted role, within the
     ///   [`recovery`](Self::recovery) time.
+    /// - A node could not be restarted, or one of its
+    ///   [objects](peer_runtime::Remote#kills-and-restarts) did not come back.
     /// - Power losses were injected, but none of them found a file in a node's directory.
     /// - A function of a custom fault failed or hung, or the pattern of a file fault never matched.
     /// - This test cannot inject one of the faults, the schedule is malformed, or an environment

@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use peer_node::diag::error::Error;
-use peer_switch::rule::{Effect, Rule};
+use peer_switch::rule::{Effect, MemberSet, Rule};
 
 use super::fault::{self, NetFault, Operation, Overlap, Side};
 
@@ -127,11 +127,25 @@ impl Link {
         rule.sides = operation.resolve_sides(&sides, overlap)?;
 
         let arrow = if rule.is_one_way { " -> " } else { " <-> " };
-        let names = operation.format_sides(&rule.sides, arrow);
+        let names = operation.format_sides(&without_own_partners(&rule.sides), arrow);
         let text = format!("{}: {names}{port}", rule.effect);
         let members = fault::union(&rule.sides);
         operation.inject(rule, text, members).await
     }
+}
+
+/// Removes a member that is a side by itself from the larger sides. Its traffic to itself never
+/// enters the network, so `a <-> a b c` affects the same traffic as `a <-> b c`.
+fn without_own_partners(sides: &[MemberSet]) -> Vec<MemberSet> {
+    let mut shown = sides.to_vec();
+    if let [first, second] = shown.as_mut_slice() {
+        if first.len() == 1 && second.len() > 1 {
+            second.retain(|member| !first.contains(member));
+        } else if second.len() == 1 && first.len() > 1 {
+            first.retain(|member| !second.contains(member));
+        }
+    }
+    shown
 }
 
 impl IntoFuture for Link {
@@ -140,5 +154,23 @@ impl IntoFuture for Link {
 
     fn into_future(self) -> Self::IntoFuture {
         Box::pin(self.inject())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_is_not_shown_as_its_own_partner() {
+        let shown = |first: &[u8], second: &[u8]| {
+            let sides = [first, second].map(|side| side.iter().copied().collect());
+            let shown = without_own_partners(&sides);
+            Vec::from_iter(shown.into_iter().map(Vec::from_iter))
+        };
+        assert_eq!(shown(&[1], &[0, 1, 2]), [vec![1], vec![0, 2]]);
+        assert_eq!(shown(&[0, 1, 2], &[1]), [vec![0, 2], vec![1]]);
+        // Here the traffic between 0 and 1 is affected, too.
+        assert_eq!(shown(&[0, 1], &[0, 1, 2]), [vec![0, 1], vec![0, 1, 2]]);
     }
 }
