@@ -24,3 +24,4 @@ pub mod obstacles;
 pub mod request_trace;
 pub(crate) mod send;
 pub mod spawned_tasks;
+mod untyped_call;

@@ -44,7 +44,7 @@ impl<R> Call<R> {
     /// The errors of a [call](crate::Peer::call) that come before its function has begun.
     /// `is_undef` if the node runs another executable, and `is_badarg` if this call has been polled.
     pub async fn begin(mut self) -> Result<BegunCall<R>, Error> {
-        let begun = self.send_and_watch()?;
+        let begun = self.untyped().send_and_watch()?;
         if begun.await.is_ok() {
             return Ok(BegunCall {
                 call: self,
@@ -72,7 +72,7 @@ impl<R> Future for BegunCall<R> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         if !std::mem::replace(&mut self.is_awaited, true) {
-            self.call.restart_time_limit();
+            self.call.untyped().restart_time_limit();
         }
         Pin::new(&mut self.call).poll(cx)
     }
@@ -81,7 +81,7 @@ impl<R> Future for BegunCall<R> {
 impl<R> Drop for BegunCall<R> {
     fn drop(&mut self) {
         if !self.is_awaited {
-            self.call.detach();
+            self.call.untyped().detach();
         }
     }
 }

@@ -11,12 +11,13 @@ use peer_node::diag::error::Error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::call::{Call, CallCompletion, DecodeReply, decode_typed};
+use super::call::{Call, DecodeReply, decode_typed};
 use super::callee::Callee;
 use super::discard::HandOver;
 use super::first_failure::{EndedCall, first_failure};
 use super::send::{self, SharedArguments};
 use super::spawned_tasks::TokioTaskId;
+use super::untyped_call::CallCompletion;
 use super::{lost_errors, not_run, request_trace};
 use crate::link::pending_calls::CallName;
 use crate::options::poll_result;

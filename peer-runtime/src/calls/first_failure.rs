@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use peer_node::diag::error::{DetailedKind, Error, ErrorWatcher};
 
-use super::call::{Call, CallCompletion};
+use super::call::Call;
 use super::lost_errors;
+use super::untyped_call::CallCompletion;
 use crate::verdicts::lost_error::{ErrorReceipt, LostError, LostErrorKind, one_line};
 
 pub(super) struct EndedCall<R> {

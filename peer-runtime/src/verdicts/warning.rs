@@ -82,6 +82,11 @@ pub enum Warning {
     /// - `finally` did not restart a peer that the test had killed, because another peer has taken
     ///   its name.
     /// - Every read of the transactions returned an empty list.
+    /// - It is valid only if a request took effect that failed at once, with a call that was never
+    ///   sent.
+    ///
+    /// If requests have waited for each other in [`Remote::with`](crate::Remote::with), the line
+    /// begins with `note (history)`, and fails no strict test.
     History,
     /// A fault never ran, or had no effect:
     /// - The workload of the nemesis ended before the fault, or the fault's nodes were down or

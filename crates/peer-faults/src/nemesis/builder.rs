@@ -362,8 +362,7 @@ impl<'a> Nemesis<'a> {
     ///   example with a panic.
     /// - No operation or no change succeeded, or no node had the targeted role, within the
     ///   [`recovery`](Self::recovery) time.
-    /// - A node could not be restarted, or one of its
-    ///   [objects](peer_runtime::Remote#kills-and-restarts) did not come back.
+    /// - An [object](peer_runtime::Remote#kills-and-restarts) did not come back after a restart.
     /// - Power losses were injected, but none of them found a file in a node's directory.
     /// - A function of a custom fault failed or hung, or the pattern of a file fault never matched.
     /// - This test cannot inject one of the faults, the schedule is malformed, or an environment
