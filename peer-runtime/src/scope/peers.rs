@@ -331,6 +331,11 @@ impl ScopePeers {
             .collect()
     }
 
+    /// The peers that are not down.
+    pub(super) fn running(&self) -> Vec<Arc<Incarnation>> {
+        self.running_where(|_| true)
+    }
+
     /// The linked peers that are not down.
     pub(super) fn running_linked(&self) -> Vec<Arc<Incarnation>> {
         self.running_where(|entry| entry.is_linked)

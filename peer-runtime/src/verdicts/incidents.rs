@@ -296,15 +296,24 @@ impl Incidents {
         self.list.lock().failed_starts.clone()
     }
 
-    /// Whether the scope had begun to stop its peers before `time`.
-    pub fn has_stopped_before(&self, time: Instant) -> bool {
-        self.list.lock().end.has_stopped_before(time)
+    /// Whether output that the origin read at `read_at` was printed after the scope had begun to
+    /// stop its peers.
+    pub fn is_printed_after_stop(&self, read_at: Instant) -> bool {
+        self.list.lock().end.is_printed_after_stop(read_at)
     }
 
     /// Records that the scope has begun to stop its peers. That stop cannot explain the exits of
-    /// the `exempt` peers.
-    pub(crate) fn record_stop(&self, began_at: Instant, exempt: Vec<Arc<str>>) {
-        self.list.lock().end.record_stop(began_at, exempt);
+    /// the `exempt` peers. By `output_read_at`, the origin had read the output from before the stop.
+    pub(crate) fn record_stop(
+        &self,
+        began_at: Instant,
+        output_read_at: Instant,
+        exempt: Vec<Arc<str>>,
+    ) {
+        self.list
+            .lock()
+            .end
+            .record_stop(began_at, output_read_at, exempt);
     }
 
     /// Whether what `node` did at `time` may follow from the test's teardown.

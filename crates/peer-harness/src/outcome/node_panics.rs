@@ -222,8 +222,9 @@ impl NodePanics {
     /// error, and those after the scope began to stop its peers.
     pub(super) fn unreceived_during_test(&self, scope: &Scope) -> Vec<NodePanic> {
         let mut panics = self.uncaught_during_test(scope);
-        panics
-            .retain(|panic| !panic.is_received && !scope.incidents().has_stopped_before(panic.at));
+        panics.retain(|panic| {
+            !panic.is_received && !scope.incidents().is_printed_after_stop(panic.at)
+        });
         panics
     }
 

@@ -429,7 +429,7 @@ fn end_scope_and_collect(
 /// Records the peers before they stop, and their files if there is a `problem` to report.
 fn capture_final_outcome(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome {
     // The lines that the peers have printed so far must not count as those of the teardown.
-    io_thread::handle().block_on(io_thread::run(io_thread::read_pending_input()));
+    io_thread::handle().block_on(scope.catch_up_with_output());
 
     let mut outcome = evidence::capture(scope, problem);
     if !evidence::is_worth_a_report(scope, &outcome) {

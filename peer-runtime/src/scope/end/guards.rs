@@ -101,6 +101,8 @@ impl Scope {
             .map(Arc::as_ref)
             .collect();
         io_thread::handle().block_on(exit_detection::wait_until_idle(&awaited));
+        // Nor must a panic that has been printed, but not yet read.
+        io_thread::handle().block_on(self.catch_up_with_output());
 
         // The drop explains neither the exits that have already begun, nor a crash of the dropped
         // server itself.

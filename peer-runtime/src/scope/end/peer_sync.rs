@@ -12,7 +12,7 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use peer_base::util::io_thread;
-use peer_base::util::timeouts::{EXIT_REPORT_TIMEOUT, PENDING_INPUT_TIMEOUT};
+use peer_base::util::timeouts::{Deadline, EXIT_REPORT_TIMEOUT, PENDING_INPUT_TIMEOUT};
 use peer_node::diag::panic::PanicRecord;
 
 use super::survivors;
@@ -31,6 +31,26 @@ const PANIC_EXIT_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long [`wait_for_exiting_peers`] waits for processes to exit. The limit is long because this
 /// is the last chance to record in the report how they exited.
 const FINAL_EXIT_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Scope {
+    /// Waits until the origin has handled the output that has arrived from the peers which this
+    /// scope can use: its own, those of its groups, and the survivors.
+    ///
+    /// A printed report gets the time at which the origin reads it. So call this before taking a
+    /// time with which such reports are compared.
+    pub async fn catch_up_with_output(&self) {
+        let peers: Vec<_> = self
+            .self_and_enclosing()
+            .flat_map(|scope| scope.0.peers.running())
+            .chain(survivors::running_peers())
+            .collect();
+        let incarnations: Vec<_> = peers.iter().map(Arc::as_ref).collect();
+
+        // After a time-out, the remaining output only gets a later time.
+        let deadline = Deadline::after(PENDING_INPUT_TIMEOUT);
+        io_thread::within(deadline, catch_up::with_arrived_input(&incarnations)).await;
+    }
+}
 
 /// Reads the output that the peers have printed so far, and waits briefly for peers that are
 /// exiting. Call this on the failing thread, before that thread drops anything.

@@ -328,6 +328,12 @@ impl Scope {
             .collect();
         let stop_began_at = Instant::now();
 
+        // What the peers have printed before the stop may still be unread.
+        for scope in scopes {
+            run_until_deadline(too_late, scope.catch_up_with_output()).await;
+        }
+        let output_read_at = Instant::now();
+
         for (scope, query) in scopes.iter().zip(queries) {
             // The end of the scope did not cause the crashes of the peers that were already
             // exiting, nor those of the peers that outlive it.
@@ -346,7 +352,7 @@ impl Scope {
                 .map(|peer| Arc::clone(&peer.identity.name));
             scope
                 .incidents()
-                .record_stop(stop_began_at, names.collect());
+                .record_stop(stop_began_at, output_read_at, names.collect());
         }
     }
 

@@ -45,6 +45,8 @@ pub(super) struct ScopeEndSteps {
 /// One occasion on which the scope began to stop peers.
 struct ScopeStop {
     began_at: Instant,
+    /// When the origin had read the output that the peers printed before `began_at`.
+    output_read_at: Instant,
     /// The peers whose exits this stop cannot explain: those that were already exiting, and those
     /// that were not stopped.
     exempt: Vec<Arc<str>>,
@@ -113,12 +115,21 @@ impl ScopeEndSteps {
         }
     }
 
-    pub(super) fn record_stop(&mut self, began_at: Instant, exempt: Vec<Arc<str>>) {
-        self.stops.push(ScopeStop { began_at, exempt });
+    pub(super) fn record_stop(
+        &mut self,
+        began_at: Instant,
+        output_read_at: Instant,
+        exempt: Vec<Arc<str>>,
+    ) {
+        self.stops.push(ScopeStop {
+            began_at,
+            output_read_at,
+            exempt,
+        });
     }
 
-    pub(super) fn has_stopped_before(&self, time: Instant) -> bool {
-        self.stops.iter().any(|stop| stop.began_at < time)
+    pub(super) fn is_printed_after_stop(&self, read_at: Instant) -> bool {
+        self.stops.iter().any(|stop| stop.output_read_at < read_at)
     }
 
     /// If a teardown led up to the return, `first_drop` is the drop with which it began.

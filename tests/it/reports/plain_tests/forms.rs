@@ -58,6 +58,27 @@ fn a_panic_that_a_node_survives_is_the_cause_of_a_hidden_error() {
 }
 
 #[peer_test]
+fn a_panic_that_is_read_after_the_test_has_returned_is_still_the_cause() {
+    let form = "forms::returns_an_io_error_before_the_output_is_read";
+    assert_cause_alone("node", form, Culprit::Peer("`node`"));
+}
+
+#[peer_test]
+fn a_panic_that_is_read_after_a_pass_still_fails_a_strict_run() {
+    for form in [
+        "forms::passes_before_the_output_is_read",
+        "forms::passes_as_a_peer_test_before_the_output_is_read",
+    ] {
+        let folder = Folder::new();
+        let mut test = subjects(&[form], &folder);
+        test.env("SERVER", "node").env("PEER_STRICT", "1");
+        run(&mut test)
+            .failed()
+            .says(&["`node`", "panicked at", "strict"]);
+    }
+}
+
+#[peer_test]
 fn the_panic_of_a_thread_has_one_report_in_each_form() {
     let thread = Culprit::InProcess("thread `queue`");
     assert_cause_together("thread", ALL_FORMS, thread);
