@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 
 use crate::network::{read_line, write_line};
-use crate::server::{Reply, Request};
+use crate::request::{Reply, Request};
 use crate::store::Change;
 
 /// How long a member has for its reply to the first attempt, and to the second.

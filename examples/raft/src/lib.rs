@@ -7,9 +7,12 @@ mod client;
 mod journal;
 mod member;
 mod network;
+mod replica;
+mod request;
 mod server;
 mod store;
 
 pub use client::Cluster;
 pub use member::Member;
+pub use replica::Replica;
 pub use server::serve;

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
@@ -11,12 +13,16 @@ use openraft::errors::{ClientWriteError, Fatal, ForwardReason, InitializeError, 
 use openraft::{Config, LinearizerOption, ReadPolicy, SnapshotPolicy};
 use tokio::net::TcpListener;
 
-use crate::network::{self, Copies, Network};
+use crate::bug::Bug;
+use crate::network::{self, Copies, Network, Service};
+use crate::request::{Reply, Request};
 use crate::store::{Change, Raft, Store, TypeConfig};
 
 /// How long a leader waits for a majority to confirm it. This is shorter than a client waits, so
 /// that the client soon asks another member.
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_millis(200);
+/// How long [`Bug::EarlyReply`] waits for a commit.
+const EARLY_REPLY_DELAY: Duration = Duration::from_millis(150);
 
 pub(crate) type Error = Box<dyn std::error::Error + Send + Sync>;
 type WriteError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
@@ -27,9 +33,13 @@ pub struct Member {
     pub(crate) raft: Raft,
     store: Store,
     pub(crate) id: u64,
-    network: Network,
+    pub(crate) network: Network,
     /// The backups that this member keeps, of its own data and that of other members.
     copies: Copies,
+    pub(crate) bug: Option<Bug>,
+    /// Whether this member answers reads without asking a majority. Only [`Bug::EndlessLease`] sets
+    /// it.
+    pub(crate) has_lease: Arc<AtomicBool>,
 }
 
 impl std::fmt::Debug for Member {
@@ -44,13 +54,30 @@ impl Member {
     /// Starts member `id` of a cluster whose members listen at `addresses`, in the order of their
     /// ids. Its log is in memory.
     pub async fn start(id: u64, addresses: &[SocketAddr]) -> Result<Self, Error> {
-        Self::with_store(id, addresses, Store::default()).await
+        Self::with_store(id, addresses, Store::default(), None).await
     }
 
-    pub(crate) async fn with_store(
+    /// Starts the member from its log in `directory`, and forms the cluster unless it exists
+    /// already.
+    pub(crate) async fn join_cluster(
+        id: u64,
+        addresses: &[SocketAddr],
+        directory: &Path,
+        bug: Option<Bug>,
+    ) -> Result<Self, Error> {
+        let store = Store::open(directory, bug)?;
+        let member = Self::with_store(id, addresses, store, bug).await?;
+        match member.initialize(addresses.len() as u64).await {
+            Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(member),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn with_store(
         id: u64,
         addresses: &[SocketAddr],
         store: Store,
+        bug: Option<Bug>,
     ) -> Result<Self, Error> {
         let config = Config {
             // All times are in milliseconds. This one is also the time limit for a batch of
@@ -75,14 +102,17 @@ impl Member {
         let raft = Raft::new(id, config, network.clone(), store.clone(), store.clone()).await?;
 
         let copies = Copies::default();
-        tokio::spawn(network::serve(listener, raft.clone(), Arc::clone(&copies)));
-        Ok(Self {
-            raft,
+        let member = Self {
+            raft: raft.clone(),
             store,
             id,
             network,
-            copies,
-        })
+            copies: Arc::clone(&copies),
+            bug,
+            has_lease: Arc::default(),
+        };
+        tokio::spawn(network::serve(listener, raft, copies, member.clone()));
+        Ok(member)
     }
 
     /// Forms a cluster of the members 0 to `size - 1`. One member does this once.
@@ -100,6 +130,11 @@ impl Member {
         self.raft.current_leader().await
     }
 
+    /// Whether this member is the leader as far as it knows. A majority may have elected another one.
+    pub(crate) async fn believes_it_leads(&self) -> bool {
+        self.leader().await == Some(self.id)
+    }
+
     /// Writes a value, and returns when a majority has it. Only the leader can write.
     pub async fn write(&self, key: &str, value: &str) -> Result<(), WriteError> {
         let change = Change::Put {
@@ -110,7 +145,7 @@ impl Member {
     }
 
     /// Adds a change to the log, and returns when it is committed and applied.
-    pub(crate) async fn commit(&self, change: Change) -> Result<(), WriteError> {
+    async fn commit(&self, change: Change) -> Result<(), WriteError> {
         let mut metrics = self.raft.metrics();
         loop {
             let last_acked = metrics.borrow_watched().last_quorum_acked;
@@ -154,5 +189,52 @@ impl Member {
         self.network.send_copy(target, self.id, &data).await?;
         self.copies.lock().await.insert(self.id, data);
         Ok(())
+    }
+
+    /// Returns the value for a get, and an empty string for any other request.
+    async fn answer(&self, request: Request) -> Result<String, Error> {
+        if !self.believes_it_leads().await {
+            return Err("not the leader".into());
+        }
+        match request {
+            Request::Get(key) => self.answer_get(&key).await,
+            Request::Change(change) => {
+                self.answer_change(change).await?;
+                Ok(String::new())
+            }
+            Request::Leads => {
+                self.confirm_leadership().await?;
+                Ok(String::new())
+            }
+        }
+    }
+
+    async fn answer_get(&self, key: &str) -> Result<String, Error> {
+        let skips_confirmation =
+            self.bug == Some(Bug::StaleRead) || self.has_lease.load(Ordering::Relaxed);
+        if !skips_confirmation {
+            self.confirm_leadership().await?;
+        }
+        Ok(self.read(key).await.unwrap_or_default())
+    }
+
+    async fn answer_change(&self, change: Change) -> Result<(), Error> {
+        let commit = self.commit(change);
+        if self.bug == Some(Bug::EarlyReply) {
+            // The bug is that a time-out counts as a success.
+            if let Ok(result) = tokio::time::timeout(EARLY_REPLY_DELAY, commit).await {
+                result?;
+            }
+        } else {
+            commit.await?;
+        }
+        Ok(())
+    }
+}
+
+impl Service for Member {
+    async fn reply_to(&self, request: Request) -> Reply {
+        let answer = self.answer(request).await;
+        answer.map_err(|error| error.to_string())
     }
 }

@@ -20,6 +20,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Mutex;
 
+use crate::request::{self, Reply};
 use crate::store::{Raft, Snapshot, TypeConfig, Vote, no_snapshots};
 
 #[derive(Serialize, Deserialize)]
@@ -28,6 +29,8 @@ enum Request {
     Vote(VoteRequest<TypeConfig>),
     /// Asks the receiver to keep a copy of the data of the member with this id.
     Copy(u64, Data),
+    /// A client's request, which the sender passes on to the leader.
+    Forwarded(request::Request),
 }
 
 /// The keys and values of a member.
@@ -64,6 +67,17 @@ impl Network {
     pub(crate) async fn send_copy(&self, target: u64, from: u64, data: &Data) -> io::Result<()> {
         let request = Request::Copy(from, data.clone());
         self.client(target).exchange(&request).await
+    }
+
+    /// Passes a client's request on to another member, and returns its reply.
+    pub(crate) async fn forward(
+        &self,
+        target: u64,
+        request: request::Request,
+    ) -> io::Result<Reply> {
+        self.client(target)
+            .exchange(&Request::Forwarded(request))
+            .await
     }
 }
 
@@ -132,15 +146,31 @@ impl MemberClient {
     }
 }
 
+/// Answers the requests of clients.
+pub(crate) trait Service: Clone + Send + Sync + 'static {
+    fn reply_to(&self, request: request::Request) -> impl Future<Output = Reply> + Send;
+}
+
 /// Answers the requests of other members as long as the process runs.
-pub(crate) async fn serve(listener: TcpListener, raft: Raft, copies: Copies) {
+pub(crate) async fn serve(
+    listener: TcpListener,
+    raft: Raft,
+    copies: Copies,
+    service: impl Service,
+) {
     while let Ok((stream, _)) = listener.accept().await {
-        // The task's error is ignored, because the other member sends a failed request again.
-        tokio::spawn(handle_connection(stream, raft.clone(), Arc::clone(&copies)));
+        let handler = handle_connection(stream, raft.clone(), Arc::clone(&copies), service.clone());
+        // The task's error is ignored, because the other member notices that its request has failed.
+        tokio::spawn(handler);
     }
 }
 
-async fn handle_connection(mut stream: TcpStream, raft: Raft, copies: Copies) -> io::Result<()> {
+async fn handle_connection(
+    mut stream: TcpStream,
+    raft: Raft,
+    copies: Copies,
+    service: impl Service,
+) -> io::Result<()> {
     match read_line(&mut stream).await? {
         Request::Append(request) => {
             // Unlike `AppendResult`, `StreamAppendResult` can be serialized.
@@ -157,6 +187,10 @@ async fn handle_connection(mut stream: TcpStream, raft: Raft, copies: Copies) ->
         Request::Copy(from, data) => {
             copies.lock().await.insert(from, data);
             write_line(&mut stream, &()).await
+        }
+        Request::Forwarded(request) => {
+            let reply = service.reply_to(request).await;
+            write_line(&mut stream, &reply).await
         }
     }
 }
