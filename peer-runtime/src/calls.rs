@@ -9,7 +9,6 @@ pub(crate) mod begin;
 pub(crate) mod call;
 pub(crate) mod call_all;
 pub(crate) mod callee;
-pub mod comeback;
 pub(crate) mod connection;
 mod destructor;
 mod discard;

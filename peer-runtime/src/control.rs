@@ -5,6 +5,7 @@
 
 pub mod boot;
 pub(crate) mod clock;
+pub mod comeback;
 pub(crate) mod disk;
 pub(crate) mod lifecycle;
 pub(crate) mod line_wait;

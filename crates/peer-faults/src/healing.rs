@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use peer_base::util::io_thread::{self, PendingFutures};
 use peer_node::diag::error::Error;
-use peer_runtime::calls::comeback::{ComebackLimit, bring_back_objects};
 use peer_runtime::calls::obstacles::{self, Obstacle};
+use peer_runtime::control::comeback::{ComebackLimit, bring_back_objects};
 use peer_runtime::control::peer::Peer;
 use peer_runtime::control::restart::{restart_process, run_after_restart};
 use peer_runtime::scope::{self, Scope};
@@ -55,7 +55,7 @@ async fn heal_peer(peer: Peer, scope: Scope, limit: ComebackLimit) -> Result<(),
     if peer.handle.current().lifecycle.is_down() {
         return Ok(());
     }
-    bring_back_objects(&peer.handle, limit).await
+    bring_back_objects(&peer, &scope.peer_handles(), limit).await
 }
 
 fn has_changed_clock(peer: &Peer) -> bool {

@@ -55,10 +55,11 @@ impl Replica {
         Ok(())
     }
 
-    /// Whether this replica is the leader as far as it knows.
-    pub fn leads(&self) -> bool {
+    /// Returns the current term if this replica is the leader as far as it knows.
+    pub fn leading_term(&self) -> Option<u64> {
         let metrics = self.member.raft.metrics();
-        metrics.borrow_watched().state.is_leader()
+        let now = metrics.borrow_watched();
+        now.state.is_leader().then_some(now.current_term)
     }
 
     /// Sends a request to the leader. It is sent only once, because a repeated put could overwrite

@@ -7,18 +7,9 @@ use peer::nemesis::Nemesis;
 use peer::prelude::*;
 use raft_example::Replica;
 
-/// Runs in each node, and again after each restart.
 async fn start(me: peer::Member, _: ()) -> peer::Result<Replica> {
     let addresses: Vec<_> = me.all().map(|node| node.addr(7000)).collect();
     Ok(Replica::start(me.rank(), &addresses, ".").await?)
-}
-
-async fn get(replica: &Replica, key: String) -> peer::Result<Option<u64>> {
-    Ok(replica.get(&key).await?)
-}
-
-async fn put(replica: &Replica, (key, value): (String, u64)) -> peer::Result {
-    Ok(replica.put(&key, value).await?)
 }
 
 #[peer_test(nodes = 3, network, disks, strict, timetrap = "3m")]
@@ -27,25 +18,23 @@ async fn the_library_is_linearizable(nodes: Nodes) -> peer::Result {
     let history = History::<Registers<u64>>::new();
 
     let read = async |client: Client<Registers<u64>>, key: &str| {
-        let request = replicas[client.rank()].with_ref(key.to_owned(), get);
-        client.read(key, request).await
+        let replica = &replicas[client.rank()];
+        let get = replica.with_ref(key.to_owned(), async |replica, key| replica.get(&key).await);
+        client.read(key, get).await
     };
     let workload = history.clients(3, async |client| {
-        let (key, value) = (client.key(), client.unique());
-        if client.random(2) == 0 {
-            let request = replicas[client.rank()].with_ref((key.clone(), value), put);
-            client.write(&key, value, request).await;
-        } else {
-            read(client, &key).await;
-        }
+        read(client.clone(), &client.key()).await;
+
+        let (replica, key, value) = (&replicas[client.rank()], client.key(), client.unique());
+        let put = replica.with_ref((key.clone(), value), async |replica, (key, value)| {
+            replica.put(&key, value).await
+        });
+        client.write(&key, value, put).await;
     });
 
-    Nemesis::new(&nodes)
-        .role("leader", || {
-            replicas.find_peer((), async |replica, ()| replica.leads())
-        })
-        .run(Duration::from_secs(15), workload)
-        .await?;
+    let leader = || replicas.find_peer((), async |replica, ()| replica.leading_term());
+    let nemesis = Nemesis::new(&nodes).role("leader", leader);
+    nemesis.run(Duration::from_secs(15), workload).await?;
     history.finally(3, read).await?;
     history.check().await
 }

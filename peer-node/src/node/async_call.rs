@@ -127,15 +127,23 @@ impl<F: Future<Output = CallResult> + ?Sized> AsyncCall<F> {
         poll_catching_panic(&mut state.future, cx)
     }
 
-    /// Drops the future. Returns its outcome if it has finished during a probe, or if its
-    /// destructor panics.
-    pub(super) fn cancel(&self) -> Option<ResultOrPanic> {
+    /// Drops the future, and wakes the task of the call. A panic of the future's destructor becomes
+    /// the outcome of the call.
+    pub(super) fn cancel(&self) {
         let mut state = self.state.lock();
         let future = state.future.take();
-        match catch_unwind(AssertUnwindSafe(|| drop(future))) {
-            Ok(()) => state.outcome.take(),
-            Err(payload) => Some(Err(panic::from_payload(payload))),
+        if let Err(payload) = catch_unwind(AssertUnwindSafe(|| drop(future))) {
+            state.outcome = Some(Err(panic::from_payload(payload)));
         }
+        if let Some(waker) = state.waker.take() {
+            waker.wake();
+        }
+    }
+
+    /// Whether a call whose task has not received an outcome will never have one.
+    pub(super) fn is_cancelled(&self) -> bool {
+        let state = self.state.lock();
+        state.future.is_none() && state.outcome.is_none()
     }
 
     /// Polls the future once more. Returns `None` if it is being polled right now, or has not been

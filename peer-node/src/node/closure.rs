@@ -158,19 +158,11 @@ impl ClosureCall<'_> {
 
         thread.run(move || {
             let call = RUNNING_CALLS.with(|calls| calls.add(name, create_future()));
-            let task = tokio::task::spawn_local(run_to_end(
-                reply_to,
-                Arc::clone(&lease),
-                Arc::clone(&call),
-            ));
-
             if when_given_up == WhenGivenUp::Cancel {
-                let canceller = move || {
-                    task.abort();
-                    cancel(reply_to, &lease, &call);
-                };
-                cancellation::register(reply_to.seq, Box::new(canceller));
+                let (lease, call) = (Arc::clone(&lease), Arc::clone(&call));
+                cancellation::register(reply_to.seq, Box::new(move || cancel(&lease, &call)));
             }
+            tokio::task::spawn_local(run_to_end(reply_to, lease, call));
         });
     }
 }
@@ -187,10 +179,22 @@ async fn run_to_end(
     thread: ThreadLease,
     call: Arc<AsyncCall<ClosureFuture>>,
 ) {
-    let result_or_panic = std::future::poll_fn(|cx| poll(&thread, &call, cx)).await;
-    cancellation::unregister(reply_to.seq);
-    reply_to.queue(call.name(), CallOutcome::of_async(result_or_panic));
-    reply_to.node.out.flush();
+    let ended = std::future::poll_fn(|cx| {
+        if call.is_cancelled() {
+            return Poll::Ready(None);
+        }
+        poll(&thread, &call, cx).map(Some)
+    });
+    let outcome = ended.await;
+
+    let ReplyTarget { node, seq, .. } = reply_to;
+    cancellation::unregister(seq);
+    if let Some(result_or_panic) = outcome {
+        reply_to.queue(call.name(), CallOutcome::of_async(result_or_panic));
+    } else {
+        node.queue(&ToOrigin::Cancelled { seq }, NO_PAYLOAD);
+    }
+    node.out.flush();
 }
 
 #[inline(never)]
@@ -202,23 +206,15 @@ fn poll(
     thread.while_busy(|| call.poll(cx))
 }
 
-/// Drops the future of `call`, and tells the origin.
+/// Records where `call` waits, and drops its future.
 #[inline(never)]
-fn cancel(reply_to: ReplyTarget, thread: &ThreadLease, call: &AsyncCall<ClosureFuture>) {
-    let late_outcome = thread.while_busy(|| {
+fn cancel(thread: &ThreadLease, call: &AsyncCall<ClosureFuture>) {
+    thread.while_busy(|| {
         if let Some(wait) = call.probe() {
             cancellation::record_wait(call.name(), wait);
         }
-        call.cancel()
+        call.cancel();
     });
-
-    let ReplyTarget { node, seq, .. } = reply_to;
-    if let Some(outcome) = late_outcome {
-        reply_to.queue(call.name(), CallOutcome::of_async(outcome));
-    } else {
-        node.queue(&ToOrigin::Cancelled { seq }, NO_PAYLOAD);
-    }
-    node.out.flush();
 }
 
 fn not_run(reason: String) -> RefusedCall {

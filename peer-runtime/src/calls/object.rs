@@ -3,7 +3,7 @@
 //! The origin numbers its objects, so it can drop one whose `hold` has timed out or was abandoned.
 //! Each handle and each unfinished call shares the [`HeldObject`], whose drop tells the node.
 //!
-//! An object keeps its number when it [comes back](super::comeback) in a new process, so all its
+//! An object keeps its number when it comes back in a new process, so all its
 //! handles follow it.
 
 use std::collections::BTreeMap;
@@ -15,6 +15,7 @@ use peer_base::os::portable_fn::NotPortable;
 use peer_base::util::mutex::Mutex;
 use peer_node::diag::error::{DetailedKind, Error};
 use peer_node::protocol::wire::closure::{ObjectCode, ObjectId};
+use tokio::sync::Notify;
 
 use super::callee::Callee;
 use super::discard::HandOver;
@@ -50,8 +51,11 @@ pub(crate) enum ObjectRole {
 /// of the object's peer, and a number that grows with each object that is made.
 static MADE_OBJECTS: Mutex<BTreeMap<(usize, u64), Weak<HeldObject>>> = Mutex::new(BTreeMap::new());
 
+/// The number of the next object that is made.
+static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
+
 /// Returns the objects of `peer`, in the order in which they were first made.
-pub(super) fn objects_of(peer: &Arc<PeerHandle>) -> impl Iterator<Item = Arc<HeldObject>> + use<> {
+pub(crate) fn objects_of(peer: &Arc<PeerHandle>) -> impl Iterator<Item = Arc<HeldObject>> + use<> {
     let address = Arc::as_ptr(peer).addr();
     let made_objects = MADE_OBJECTS.lock();
     let of_peer = made_objects.range((address, 0)..=(address, u64::MAX));
@@ -70,7 +74,11 @@ pub(crate) struct HeldObject {
     restarts_by_test: u64,
     /// Whether the `each` function of the peer has made the object, and so makes its successor.
     is_made_by_each: bool,
+    /// The objects with a lower number than this existed when the test began to make this one.
+    made_before: u64,
     state: Mutex<ObjectState>,
+    /// Notified whenever `maker` has succeeded.
+    made: Notify,
     /// Set when `maker` has first succeeded.
     first_making: OnceLock<FirstMaking>,
     /// Set when `hold_all` has returned the handle.
@@ -98,9 +106,12 @@ struct ObjectState {
     is_unwanted: bool,
     /// Whether a call has failed since the object was last made, because it was not there.
     is_missed: bool,
-    /// Whether the test has made a successor, and so knows why calls on this object fail.
-    is_replaced: bool,
-    /// The warnings about calls on the object after the test has restarted its node.
+    /// Whether this library has called the object, as for a request of a history.
+    is_in_workload: bool,
+    /// Whether this library has called a later object of the same type in the same node. The
+    /// workload has then moved on from this object, although a round may still have its handle.
+    is_replaced_in_workload: bool,
+    /// The warnings about calls on the object after a restart has ended it for good.
     old_handle_warnings: Vec<PendingWarning>,
 }
 
@@ -119,7 +130,8 @@ impl HeldObject {
             last_sent: None,
             is_unwanted: false,
             is_missed: false,
-            is_replaced: false,
+            is_in_workload: false,
+            is_replaced_in_workload: false,
             old_handle_warnings: Vec::new(),
         };
         Arc::new(Self {
@@ -129,14 +141,16 @@ impl HeldObject {
             is_made_by_each: each_function::is_running_for(&handle),
             handle,
             maker,
+            made_before: NEXT_NUMBER.load(Ordering::Relaxed),
             state: Mutex::new(state),
+            made: Notify::new(),
             first_making: OnceLock::new(),
             hand_over: OnceLock::new(),
         })
     }
 
     /// Names the object in a sentence.
-    pub(super) fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let held_at = self.maker.name.location;
         format!("the `{}` that was made at {held_at}", self.type_name)
     }
@@ -178,7 +192,8 @@ impl HeldObject {
                 state.is_made = false;
             }
             state.last_sent.get_or_insert(role);
-        } else if state.is_made {
+        } else if state.is_made || role == ObjectRole::Release {
+            // A release waits in the node until the object is made.
             state.is_unwanted |= role == ObjectRole::Release;
             state.last_sent = Some(role);
         } else {
@@ -196,9 +211,9 @@ impl HeldObject {
             state.is_missed = false;
         }
         drop(state);
+        self.made.notify_waiters();
 
         self.first_making.get_or_init(|| {
-            static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
             let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
             let key = (Arc::as_ptr(&self.handle).addr(), number);
             MADE_OBJECTS.lock().insert(key, Arc::downgrade(self));
@@ -212,17 +227,45 @@ impl HeldObject {
         state.handed_out_in = Arc::downgrade(&state.process);
         drop(state);
 
-        if self.restarts_by_test > 0 {
-            for older in objects_of(&self.handle) {
-                if older.type_name == self.type_name && older.has_ended_by_test() {
-                    older.record_replacement();
-                }
-            }
+        for gone in self.gone_forerunners() {
+            gone.record_replacement();
         }
     }
 
+    /// Records that this library calls the object.
+    pub(super) fn record_use_in_workload(&self) {
+        if std::mem::replace(&mut self.state.lock().is_in_workload, true) {
+            return;
+        }
+
+        for gone in self.gone_forerunners() {
+            gone.state.lock().is_replaced_in_workload = true;
+            gone.record_replacement();
+        }
+    }
+
+    /// Returns the objects of the same type and peer that an earlier process has had, and that do not
+    /// come back.
+    fn gone_forerunners(&self) -> Vec<Arc<Self>> {
+        if self.restarts_by_test == 0 && !self.is_made_by_each {
+            return Vec::new();
+        }
+
+        objects_of(&self.handle)
+            .filter(|other| other.type_name == self.type_name && other.precedes(self))
+            .filter(|other| other.is_gone(&other.state.lock()))
+            .collect()
+    }
+
+    /// Whether this object existed when the test began to make `later`.
+    pub(crate) fn precedes(&self, later: &Self) -> bool {
+        self.first_making
+            .get()
+            .is_some_and(|making| making.key.1 < later.made_before)
+    }
+
     /// The time limit that the test has given the closure that makes the object.
-    pub(super) fn make_timeout(&self) -> Duration {
+    pub(crate) fn make_timeout(&self) -> Duration {
         self.first_making
             .get()
             .map_or(Duration::ZERO, |making| making.timeout)
@@ -237,11 +280,27 @@ impl HeldObject {
         !state.is_unwanted && !self.is_made_by_each && !self.has_ended_by_test()
     }
 
-    /// Whether the peer's current process should have the object, and is not known to have it.
-    pub(super) fn is_due_to_come_back(&self) -> bool {
+    /// Whether a restart has ended the object for good.
+    fn is_gone(&self, state: &ObjectState) -> bool {
+        let has_restarted = !Arc::ptr_eq(&state.process, &self.handle.current());
+        has_restarted && !self.comes_back(state)
+    }
+
+    /// Whether the object is to be made again, now or after the next restart of its node.
+    pub(crate) fn is_due_to_come_back(&self) -> bool {
         let state = self.state.lock();
-        let is_there = state.is_made && Arc::ptr_eq(&state.process, &self.handle.current());
+        let is_there = state.is_made && !state.process.lifecycle.is_down();
         self.comes_back(&state) && !is_there
+    }
+
+    pub(crate) async fn wait_for_comeback(&self) {
+        loop {
+            let made = self.made.notified();
+            if !self.is_due_to_come_back() {
+                return;
+            }
+            made.await;
+        }
     }
 
     /// Whether the object comes back in the peer's current process, or has come back, and the test
@@ -255,8 +314,16 @@ impl HeldObject {
     /// Whether calls have looked for the object in vain, and nothing will make it again.
     pub(super) fn is_missed_for_good(&self) -> bool {
         let state = self.state.lock();
-        let has_restarted = !Arc::ptr_eq(&state.process, &self.handle.current());
-        state.is_missed && has_restarted && !state.is_replaced && !self.comes_back(&state)
+        state.is_missed && !state.is_replaced_in_workload && self.is_gone(&state)
+    }
+
+    /// Says what to do about an object that a restart has ended for good.
+    pub(super) fn remedy(&self) -> &'static str {
+        if self.is_made_by_each {
+            "use the handle of the object that `each` has made since"
+        } else {
+            "make a new one with `hold_again()`, and use the handle that it returns"
+        }
     }
 
     /// Records that a call with this role has failed, because the object's process is not running.
@@ -266,13 +333,7 @@ impl HeldObject {
 
     /// Records that the test makes the object again, and so knows why its calls have failed.
     pub(crate) fn record_replacement(&self) {
-        let mut state = self.state.lock();
-        if self.comes_back(&state) {
-            return;
-        }
-
-        state.is_replaced = true;
-        for warning in state.old_handle_warnings.drain(..) {
+        for warning in self.state.lock().old_handle_warnings.drain(..) {
             warning.withdraw();
         }
     }
@@ -284,15 +345,20 @@ impl HeldObject {
             return;
         }
 
-        let warning = if caller != CallerKind::Library {
-            not_run::warn_of_old_handle(&state.process, call, error)
-        } else if self.has_ended_by_test()
-            && !state.is_replaced
-            && state.old_handle_warnings.is_empty()
-        {
-            not_run::warn_of_old_handle_in_workload(&state.process, call, error)
-        } else {
-            return;
+        let warning = match caller {
+            CallerKind::Library
+                if !state.is_unwanted
+                    && !state.is_replaced_in_workload
+                    && state.old_handle_warnings.is_empty() =>
+            {
+                not_run::warn_of_old_handle_in_workload(&state.process, call, error)
+            }
+            CallerKind::Test | CallerKind::PolledCondition
+                if state.process.lifecycle.has_end_attempt() =>
+            {
+                not_run::warn_of_old_handle(&state.process, call, error)
+            }
+            _ => return,
         };
         state.old_handle_warnings.push(warning);
     }
@@ -323,7 +389,7 @@ impl HeldObject {
             describe(&format!("{NOT_BACK_YET}; its earlier process ended"))
         } else {
             describe("is gone, because the node has restarted since; its earlier process ended")
-                .hint("make a new one with `hold_again()`")
+                .hint(self.remedy())
         }
     }
 }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use peer_base::util::timeouts::format_tenths;
 
 use super::{node_queries, object};
+use crate::link::unanswered::Unanswered;
 use crate::state::handle::PeerHandle;
 
 /// A reason why the calls to a node fail, and will go on failing.
@@ -19,7 +20,10 @@ pub struct Obstacle {
 #[derive(Debug)]
 enum ObstacleKind {
     /// Calls ask for this object, which does not come back.
-    GoneObject(String),
+    GoneObject {
+        object: String,
+        remedy: &'static str,
+    },
     HungCall {
         call: String,
         time: Duration,
@@ -39,12 +43,31 @@ pub async fn find_obstacles(peer: &Arc<PeerHandle>, period: Duration) -> Vec<Obs
 
     let mut kinds: Vec<_> = object::objects_of(peer)
         .filter(|object| object.is_missed_for_good())
-        .map(|object| ObstacleKind::GoneObject(object.describe()))
+        .map(|object| ObstacleKind::GoneObject {
+            object: object.describe(),
+            remedy: object.remedy(),
+        })
         .collect();
 
     let now = Instant::now();
+    let in_flight = process.link.calls.in_flight().into_iter();
+    let still_awaited = in_flight
+        .filter(|call| call.is_awaited_by_library)
+        .map(|call| Unanswered {
+            name: call.name,
+            first_sent_at: now - call.elapsed,
+            last_given_up_at: now,
+            waited_for: call.waits_for,
+        });
+
     let mut named = Vec::new();
-    for unanswered in process.link.unanswered.all() {
+    for unanswered in process
+        .link
+        .unanswered
+        .all()
+        .into_iter()
+        .chain(still_awaited)
+    {
         let user_of_object = unanswered.waited_for.as_ref();
         let hung = user_of_object.unwrap_or(&unanswered.name);
         if !unanswered.has_hung(period, now) || named.contains(&hung.function) {
@@ -71,11 +94,9 @@ impl fmt::Display for Obstacle {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "in `{}`, ", self.node)?;
         match &self.kind {
-            ObstacleKind::GoneObject(object) => write!(
-                f,
-                "{object} is gone since a restart; after the test's own `restart()`, make a new \
-                 one with `hold_again()`"
-            ),
+            ObstacleKind::GoneObject { object, remedy } => {
+                write!(f, "{object} is gone since a restart; {remedy}")
+            }
             ObstacleKind::HungCall {
                 call,
                 time,
@@ -88,9 +109,7 @@ impl fmt::Display for Obstacle {
                     write!(f, "; it waits {place}")?;
                 }
                 if *keeps_object {
-                    f.write_str(
-                        "; later calls wait for its object; calls of `with_ref` do not wait for each other",
-                    )?;
+                    f.write_str("; later calls wait for its object")?;
                 }
                 Ok(())
             }

@@ -246,6 +246,11 @@ impl UntypedCall {
         }
 
         discard::count_call();
+        if let Some((object, ObjectRole::Borrow)) = &self.object
+            && self.caller == CallerKind::Library
+        {
+            object.record_use_in_workload();
+        }
         if self.peer.owner.send_object_drops() {
             self.queued_frame = Some(Arc::default());
         }
@@ -352,8 +357,7 @@ impl UntypedCall {
                 object.record_missed(*role);
                 let mut error = object.explain_loss(&self.peer, error, self.operation());
                 // A call from before the restart has a warning of its own.
-                let is_after_restart = is_old_handle && self.overtaken_by.is_none();
-                if is_after_restart && self.peer.lifecycle.has_end_attempt() {
+                if is_old_handle && self.overtaken_by.is_none() {
                     object.warn_if_gone(&self.name, self.caller, &mut error);
                 }
                 error

@@ -323,6 +323,8 @@ pub(crate) struct CallInFlight {
     pub(crate) name: CallName,
     pub(crate) elapsed: Duration,
     pub(crate) has_caller: bool,
+    /// Whether the caller is this library, and still waits.
+    pub(crate) is_awaited_by_library: bool,
     /// The earlier call on the same object, for whose end this call waits.
     pub(crate) waits_for: Option<CallName>,
 }
@@ -346,6 +348,7 @@ impl PendingCalls {
                 name: call.name.clone(),
                 elapsed: now.saturating_duration_since(call.started_at),
                 has_caller: call.caller.is_some(),
+                is_awaited_by_library: call.caller.is_some() && call.made_by == CallerKind::Library,
                 waits_for: call.waits_for(&object_users).map(|user| user.name.clone()),
             })
             .collect();

@@ -70,6 +70,7 @@ impl ControlLink {
                     name,
                     elapsed: unanswered.last_given_up_at - unanswered.first_sent_at,
                     has_caller: false,
+                    is_awaited_by_library: false,
                     waits_for: unanswered.waited_for,
                 });
             }

@@ -28,7 +28,8 @@ pub(crate) struct Unanswered {
 impl Unanswered {
     /// Whether the calls have gone unanswered for much of the `period` that ends `now`.
     pub(crate) fn has_hung(&self, period: Duration, now: Instant) -> bool {
-        now - self.first_sent_at >= period / 2 && now - self.last_given_up_at <= period
+        self.last_given_up_at - self.first_sent_at >= period / 2
+            && now - self.last_given_up_at <= period
     }
 }
 
@@ -66,17 +67,19 @@ mod tests {
         };
 
         let write = CallName::new("write");
-        for sent in [0, 9] {
+        let give_up = |sent| {
             calls.record_given_up(Unanswered {
                 name: write.clone(),
                 first_sent_at: at(sent),
                 last_given_up_at: at(sent + 1),
                 waited_for: None,
             });
-        }
-        assert!(!has_hung(10), "it has only just begun to hang");
+        };
+        give_up(0);
+        assert!(!has_hung(20), "nothing has waited for long");
+        give_up(19);
         assert!(has_hung(20));
-        assert!(!has_hung(50), "nothing has asked it lately");
+        assert!(!has_hung(60), "nothing has asked it lately");
 
         calls.record_answer(&CallName::new("read"));
         assert!(has_hung(20));

@@ -202,7 +202,12 @@ impl LifecycleState {
         *self.last_end_attempt.lock() = Some((operation, Moment::now()));
     }
 
-    pub fn has_end_attempt(&self) -> bool {
+    /// Whether any code has asked for the end of the process.
+    pub fn was_end_requested(&self) -> bool {
+        self.end_requested_at.get().is_some()
+    }
+
+    pub(crate) fn has_end_attempt(&self) -> bool {
         self.last_end_attempt.lock().is_some()
     }
 

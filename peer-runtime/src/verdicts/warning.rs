@@ -151,8 +151,8 @@ pub enum Warning {
     ///   fit, or its object has been released. That is silent if the test asks the error for its
     ///   `kind`, or calls `is_undef`, `is_badarg`, `is_codec` or `is_too_large`.
     /// - The test has restarted a node, and then used an object from before that. It is silent if
-    ///   the test asks the error `is_noconnection`, or goes on with `hold_again`. For a request of a
-    ///   history, only a new object of the same type in that node silences it.
+    ///   the test asks the error `is_noconnection`, or goes on with `hold_again`. A request of a
+    ///   history warns unless the requests go on with a new object.
     /// - A call was made before the test killed, stopped or restarted its node, but was not awaited
     ///   before that. [`Call::begin`](crate::Call::begin) starts a function that the test can
     ///   interrupt.

@@ -79,6 +79,8 @@ async fn each_method_of_a_client_takes_an_abort() {
 
     client.write("x", 1, aborted()).await;
     assert!(is_last_aborted(&history));
+    let infallible = ready(Ok::<_, std::convert::Infallible>(()));
+    assert_eq!(client.write("x", 2, infallible).await, Some(()));
     let failed = ready(Err::<_, RequestError>("reset".into()));
     client.call("x", RegisterInput::Delete, failed).await;
     assert!(!is_last_aborted(&history));
@@ -156,6 +158,13 @@ fn requests_to_an_object_that_the_test_has_ended_are_a_warning() {
     let ran = run(subject.env("PEER_STRICT", "1").env("THEN", "nothing"));
     ran.failed().says(&["never ran", "hold_again()"]);
 
+    run(subject.env("THEN", "keeps_the_old_handle")).failed();
     run(subject.env("THEN", "hold_again")).passed();
     run(subject.env("THEN", "hold")).passed();
+}
+
+#[peer_test]
+fn requests_to_an_old_object_of_each_are_a_warning() {
+    let ran = run(under_libtest!("keeps_a_handle_of_each").env("PEER_STRICT", "1"));
+    ran.failed().says(&["never ran", "that `each` has made"]);
 }

@@ -1,6 +1,7 @@
 //! Objects come back when the nemesis or the final phase of a history restarts their node.
 
 use std::future::pending;
+use std::net::{TcpListener, TcpStream};
 
 use peer::Remote;
 use peer::history::{History, Registers};
@@ -9,7 +10,7 @@ use peer::prelude::*;
 use support::histories::explanation;
 use support::schedules::playing;
 use support::stores::{Store, record_start, starts};
-use support::{SHORT, says};
+use support::{DEADLINE, SHORT, says};
 
 const KILL: &str = "kill 0 for 1ms";
 
@@ -161,6 +162,68 @@ async fn an_error_of_the_start_function_fails_the_restart(nodes: Nodes) -> peer:
     let line = format!("objects.rs:{FAILING_LINE}:");
     says(failure, &[KILL, "cannot read the log", &line, "come back"]);
     assert_eq!(starts(&nodes[0]), ["store"; 2]);
+    Ok(())
+}
+
+/// Makes a seed in node 0, and then a member in node 1 whose start fails without that seed.
+async fn hold_seed_and_member(nodes: &Nodes) -> peer::Result<(Remote<TcpListener>, Remote<()>)> {
+    let address = nodes[0].addr(free_port()?);
+    let seed = nodes[0].hold((address, priv_dir()?), async |(address, shared)| {
+        // After a restart, let the member come first.
+        if record_start("seed")? {
+            eventually(DEADLINE, async || shared.join("refused").exists()).await?;
+        }
+        Ok(TcpListener::bind(address)?)
+    });
+    let seed = seed.await?;
+
+    let member = nodes[1].hold((address, priv_dir()?), async |(address, shared)| {
+        record_start("member")?;
+        let joined = TcpStream::connect(address);
+        if joined.is_err() {
+            std::fs::write(shared.join("refused"), "")?;
+        }
+        joined?;
+        Ok(())
+    });
+    Ok((seed, member.await?))
+}
+
+#[peer_test(nodes = 2, strict)]
+async fn an_object_can_need_an_earlier_one_in_another_node(nodes: Nodes) -> peer::Result {
+    let (_seed, member) = hold_seed_and_member(&nodes).await?;
+    play(&nodes, "kill all for 1ms").await?;
+
+    assert_eq!(starts(&nodes[1]), ["member"; 3]);
+    Ok(member.with((), async |(), ()| ()).await?)
+}
+
+#[peer_test(nodes = 2, strict)]
+async fn it_can_need_that_in_the_final_phase_too(nodes: Nodes) -> peer::Result {
+    let (_seed, member) = hold_seed_and_member(&nodes).await?;
+    nodes[0].kill().await?;
+    nodes[1].kill().await?;
+
+    let history = History::<Registers<u64>>::new();
+    history.finally(1, async |_, _| ()).await?;
+    Ok(member.with((), async |(), ()| ()).await?)
+}
+
+#[peer_test(nodes = 2)]
+async fn a_member_of_hold_all_gets_no_second_attempt(nodes: Nodes) -> peer::Result {
+    let members = nodes.hold_all((), async |me, ()| {
+        let is_first_recovery = record_start("member")? && !record_start("repair")?;
+        if me.rank() == 1 && is_first_recovery {
+            Err("a torn log")?;
+        }
+        Ok(())
+    });
+    let _members = members.await?;
+
+    says(
+        play(&nodes, "kill all for 1ms").await.unwrap_err(),
+        &["a torn log"],
+    );
     Ok(())
 }
 

@@ -73,6 +73,20 @@ async fn a_stall_says_where_cancelled_calls_have_hung(nodes: Nodes) -> peer::Res
 }
 
 #[peer_test(nodes = 1)]
+async fn a_stall_names_a_call_for_which_a_client_still_waits(nodes: Nodes) {
+    let history = History::<Registers<u64>>::new().timeout(peer::UNLIMITED);
+    let workload = history.clients(1, async |client| {
+        let read = nodes[0].call(hang, ()).timeout(peer::UNLIMITED);
+        client.read("x", read).await;
+    });
+
+    let nemesis = playing(&nodes, "pause 0 for 1ms").recovery(RECOVERY);
+    let failure = nemesis.run(Duration::ZERO, workload).await.unwrap_err();
+    assert_stall(&failure, &["::hang` at", "has had no reply"]);
+    assert_advises_no_more_time(&failure);
+}
+
+#[peer_test(nodes = 1)]
 async fn errors_of_an_object_may_end_with_more_time(nodes: Nodes) -> peer::Result {
     async fn refuse(_: &(), (): ()) -> peer::Result<Option<u64>> {
         Err("no leader yet".into())

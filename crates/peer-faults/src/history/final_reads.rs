@@ -9,7 +9,7 @@ use peer_base::util::timeouts::{self, Deadline};
 use peer_history::{Checker, Op};
 use peer_node::diag::error::{DetailedKind, Error};
 use peer_node::diag::failure::{Failure, Result};
-use peer_runtime::calls::comeback::ComebackLimit;
+use peer_runtime::control::comeback::ComebackLimit;
 use peer_runtime::verdicts::observation::PollingCode;
 
 use super::any_history::scale_limit;

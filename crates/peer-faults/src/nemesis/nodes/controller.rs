@@ -18,7 +18,7 @@ use std::time::Duration;
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::Deadline;
 use peer_node::diag::error::{DetailedKind, Error};
-use peer_runtime::calls::comeback::{ComebackLimit, bring_back_objects};
+use peer_runtime::control::comeback::{ComebackLimit, bring_back_objects};
 use peer_runtime::control::peer::Peer;
 use peer_runtime::control::restart::{restart_process, run_after_restart};
 use peer_runtime::state::handle::RestartedBy;
@@ -32,6 +32,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub(super) struct NodeController {
     pub(super) node: Peer,
     pub(super) rank: u64,
+    /// The nodes of the nemesis, on whose objects those of this node may depend.
+    cluster: Vec<Peer>,
     /// The limit that `Nemesis::recovery` sets.
     recovery: Duration,
     /// Locked while a fault changes the node. A restart unlocks it once the new process exists,
@@ -57,10 +59,11 @@ pub(super) struct NotHealed {
 }
 
 impl NodeController {
-    pub(super) fn new(node: Peer, rank: u64, recovery: Duration) -> Self {
+    pub(super) fn new(node: Peer, rank: u64, cluster: &[Peer], recovery: Duration) -> Self {
         Self {
             node,
             rank,
+            cluster: cluster.to_vec(),
             recovery,
             holds: Mutex::default(),
             restart_lock: Mutex::default(),
@@ -143,7 +146,7 @@ impl NodeController {
                 .await?;
             match self.retry_if_hindered(|| self.bring_back_objects()).await {
                 // The workload has ended the new process.
-                Err(error) if error.is_noconnection() && process.lifecycle.has_end_attempt() => {
+                Err(error) if error.is_noconnection() && process.lifecycle.was_end_requested() => {
                     Ok(())
                 }
                 brought_back => brought_back,
@@ -187,7 +190,7 @@ impl NodeController {
             time: self.recovery,
             hint: "if the function needs more time, raise `Nemesis::recovery`",
         };
-        bring_back_objects(&self.node.handle, limit).await
+        bring_back_objects(&self.node, &self.cluster, limit).await
     }
 
     /// Runs a function of the test. If it returns an error during another fault, repeats it while

@@ -69,7 +69,7 @@ impl<'a> Injector<'a> {
     ) -> Self {
         let controllers = (0..)
             .zip(&cluster.nodes)
-            .map(|(rank, node)| NodeController::new(node.clone(), rank, recovery))
+            .map(|(rank, node)| NodeController::new(node.clone(), rank, &cluster.nodes, recovery))
             .collect();
 
         Self {
@@ -212,7 +212,7 @@ impl<'a> Injector<'a> {
         let rank = self.controllers.len() as u64;
         hit.iter()
             .filter(|node| self.cluster.rank_of(node).is_none())
-            .map(|node| NodeController::new(node.clone(), rank, self.recovery))
+            .map(|node| NodeController::new(node.clone(), rank, &self.cluster.nodes, self.recovery))
             .collect()
     }
 
