@@ -32,13 +32,16 @@ mod seeds {
             "histories" => super::files::saved_histories(),
             "crash_states" => vec![crate::exploration::saved::pinned()],
             "schedules" => {
-                use crate::nemesis::file::{PINNED, PINNED_3, PINNED_4, PINNED_5, PINNED_6};
+                use crate::nemesis::file::{
+                    PINNED, PINNED_3, PINNED_4, PINNED_5, PINNED_6, PINNED_7,
+                };
                 vec![
                     PINNED.into(),
                     PINNED_3.into(),
                     PINNED_4.into(),
                     PINNED_5.into(),
                     PINNED_6.into(),
+                    PINNED_7.into(),
                 ]
             }
             "packets" => super::packets::seeds(),

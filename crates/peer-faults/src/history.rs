@@ -37,9 +37,11 @@ mod client;
 mod final_reads;
 mod handle;
 mod keys;
+mod last_writes;
 mod log;
 mod request_error;
 mod requests;
+mod retries;
 mod unsent;
 mod workload;
 

@@ -41,6 +41,12 @@ pub trait Checker: Sized + 'static {
         vec![&operation.key]
     }
 
+    /// Returns the keys that an operation changes, if it changes the state at all.
+    #[doc(hidden)]
+    fn written_keys(operation: &Op<Self>) -> Vec<&str> {
+        Self::keys(operation)
+    }
+
     /// Finds the `earlier` operations with an unknown outcome of which `reads` show only a part.
     /// Returns the keys of the missing parts.
     #[doc(hidden)]

@@ -95,6 +95,11 @@ impl Checker for Lists {
         operation.input.iter().map(Step::key).collect()
     }
 
+    fn written_keys(operation: &Op<Self>) -> Vec<&str> {
+        let appends = operation.input.iter().filter(|step| !step.is_read());
+        appends.map(Step::key).collect()
+    }
+
     fn keys_of_missing_parts<'a>(earlier: &'a [Op<Self>], reads: &[Op<Self>]) -> Vec<&'a str> {
         transaction::keys_of_missing_appends(earlier, reads)
     }

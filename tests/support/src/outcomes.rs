@@ -15,7 +15,15 @@ use crate::ran::says;
 pub const ANY: &str = "<any>";
 
 /// The first words of the lines of a schedule that are not faults.
-const SCHEDULE_KEYWORDS: [&str; 5] = ["wait", "end", "repeat", "client_patience", "client_pace"];
+const SCHEDULE_KEYWORDS: [&str; 7] = [
+    "wait",
+    "end",
+    "repeat",
+    "client_patience",
+    "client_pace",
+    "client_retries",
+    "client_returns",
+];
 
 /// Runs a test that must fail, and returns the `summary.json` of its only bundle.
 #[track_caller]

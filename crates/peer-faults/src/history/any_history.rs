@@ -42,7 +42,10 @@ pub(crate) trait AnyHistory: Send + Sync {
     /// Makes `Client::key` revisit the old keys.
     fn revisit_old_keys(&self);
 
-    /// Changes the patience and the pace of the clients.
+    /// Tells busy clients that a role has moved, or that a node has come back.
+    fn notify_cluster_changed(&self);
+
+    /// Changes the behaviour of the clients as a schedule says.
     fn set_client_timing(&self, timing: ClientTiming);
 
     /// Counts the operations that have failed, after the first `skipped` ones.
@@ -183,6 +186,10 @@ impl<C: Checker> AnyHistory for Mutex<OperationLog<C>> {
     fn revisit_old_keys(&self) {
         let log = &mut *self.lock();
         log.choices.keys.revisit(log.successes);
+    }
+
+    fn notify_cluster_changed(&self) {
+        self.lock().notify_cluster_changed();
     }
 
     fn silent_clients(&self, since: Instant) -> Vec<usize> {

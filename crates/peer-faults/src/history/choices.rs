@@ -6,6 +6,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
 
 use super::keys::Keys;
+use super::last_writes::LastWrites;
 
 /// The default of `History::successes_per_key`.
 const SUCCESSES_PER_KEY: usize = 60;
@@ -18,6 +19,7 @@ pub(super) struct Choices {
     generators: HashMap<usize, Xoshiro256PlusPlus>,
     last_unique: u64,
     pub(super) keys: Keys,
+    pub(super) last_writes: LastWrites,
 }
 
 impl Choices {
@@ -31,6 +33,7 @@ impl Choices {
             generators: HashMap::new(),
             last_unique: 0,
             keys: Keys::new(successes_per_key),
+            last_writes: LastWrites::default(),
         }
     }
 

@@ -13,7 +13,6 @@ use peer_history::{Checker, Outcome};
 use peer_runtime::calls::request_trace::{RequestProgress, RequestTrace};
 use peer_runtime::verdicts::observation::{ErrorConsumerGuard, PollingCode};
 
-use super::keys;
 use super::log::{ExtendedWait, SharedLog};
 use super::request_error::RequestError;
 
@@ -94,11 +93,11 @@ impl<C: Checker> Client<C> {
     /// Most keys are among the three that all clients currently use. New keys replace those as
     /// operations succeed, which keeps the check fast. One key in 16 is an old one. After each
     /// fault of a nemesis, half of the keys are old ones, until each old key has had its turn.
+    /// Some rounds of a [campaign](crate::nemesis::Nemesis#campaigns) also return to the keys of
+    /// the last acknowledged writes.
     pub fn key(&self) -> String {
-        let log = &mut *self.0.log.lock();
-        let die = log.random(self.0.rank, keys::DIE_SIDES);
-        let number = log.choices.keys.choose(log.successes, die);
-        format!("k{}-{number}", self.0.history_number)
+        let mut log = self.0.log.lock();
+        log.choose_key(self.0.rank, self.0.history_number)
     }
 
     /// Returns a number that is unique among all clients of this history. The numbers start at 1.

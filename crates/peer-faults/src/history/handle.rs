@@ -122,7 +122,8 @@ impl<C: Checker> History<C> {
     }
 
     /// Sets how long each of the [`clients`](Self::clients) pauses between two rounds. The default
-    /// is 10 ms. After an error, the pause is at least 100 ms.
+    /// is 10 ms. After an error, the pause is at least 100 ms. Some rounds of a
+    /// [campaign](crate::nemesis::Nemesis#campaigns) shorten both pauses.
     pub fn interval(self, interval: Duration) -> Self {
         Self { interval, ..self }
     }

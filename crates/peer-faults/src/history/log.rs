@@ -1,6 +1,7 @@
 //! The operations that a history and its clients share.
 
 use std::collections::HashMap;
+use std::mem::{self, Discriminant};
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -13,8 +14,11 @@ use peer_runtime::control::comeback::ComebackLimit;
 use peer_runtime::verdicts::incidents::Incidents;
 use peer_runtime::verdicts::observation::ErrorConsumers;
 use peer_runtime::verdicts::pending_warning::{PendingWarning, WarningMessage};
+use tokio::sync::watch;
 
 use super::choices::Choices;
+use super::keys;
+use super::retries::Retries;
 
 const DEFAULT_LIMITS: Limits = Limits {
     time: Duration::from_secs(20),
@@ -30,7 +34,24 @@ pub(crate) struct ClientTiming {
     pub(crate) patience: Option<Duration>,
     /// The interval between the rounds of a client is divided by this number, which is not zero.
     pub(crate) pace: Option<u32>,
+    /// A client skips its rest after up to this many errors in a row. See the module `retries`.
+    pub(crate) retries: Option<u32>,
+    /// After each change of the cluster, a client chooses the key of one of the last acknowledged
+    /// writes this many times. See the module `last_writes`.
+    pub(crate) returns: Option<u32>,
 }
+
+impl ClientTiming {
+    /// Whether the clients react to the changes of the cluster: a role that has moved, or a node
+    /// that has come back.
+    pub(crate) fn is_busy(self) -> bool {
+        self.retries.is_some() || self.returns.is_some()
+    }
+}
+
+/// The variant of a request, and whether it may change the state. A history is vacuous if too few
+/// requests of one such kind have succeeded.
+type RequestKind<C> = (Discriminant<<C as Checker>::Input>, bool);
 
 /// The scope that a history belongs to.
 pub(crate) struct HistoryOwner {
@@ -77,6 +98,9 @@ pub(super) struct OperationLog<C: Checker> {
     /// they run.
     pub(super) workload: Weak<usize>,
     pub(super) client_timing: ClientTiming,
+    pub(super) retries: Retries<RequestKind<C>>,
+    /// Wakes the clients that rest until the cluster changes.
+    pub(super) cluster_changes: watch::Sender<()>,
     /// Each [`ExtendedWait`] holds a clone, so the reference count says how many there are.
     extended_waits: Arc<()>,
     /// The options that were set or checked last. A bundle saves the history with them.
@@ -120,6 +144,8 @@ impl<C: Checker> OperationLog<C> {
             choices: Choices::new(C::SPANS_KEYS),
             workload: Weak::new(),
             client_timing: ClientTiming::default(),
+            retries: Retries::new(),
+            cluster_changes: watch::Sender::new(()),
             extended_waits: Arc::default(),
             rules,
             limits: DEFAULT_LIMITS,
@@ -173,6 +199,11 @@ impl<C: Checker> OperationLog<C> {
         let operation = &mut self.operations[index];
         operation.end = end;
         operation.outcome = outcome;
+        if self.client_timing.is_busy() {
+            self.record_for_busy_clients(index);
+        }
+
+        let operation = &self.operations[index];
         if !operation.is_ok() {
             return;
         }
@@ -183,6 +214,49 @@ impl<C: Checker> OperationLog<C> {
         if let Some(warning) = self.warnings.silent.remove(&operation.client) {
             warning.withdraw();
         }
+    }
+
+    /// Records what busy clients need to know of an operation that has ended.
+    fn record_for_busy_clients(&mut self, index: usize) {
+        let operation = &self.operations[index];
+        let input = &operation.input;
+        let kind = (mem::discriminant(input), C::changes(input, None));
+        self.retries.record(kind, operation.is_ok());
+
+        if operation.is_ok() && C::changes(input, operation.output()) {
+            for key in C::written_keys(operation) {
+                self.choices.last_writes.record_write(key);
+            }
+        }
+    }
+
+    /// Tells busy clients that a role has moved, or that a node has come back.
+    pub(super) fn notify_cluster_changed(&mut self) {
+        if self.client_timing.is_busy() {
+            self.retries.renew();
+            self.choices.last_writes.begin_returns();
+            self.cluster_changes.send_replace(());
+        }
+    }
+
+    /// Returns the next key of a client. `history_number` is a part of each key.
+    pub(super) fn choose_key(&mut self, client: usize, history_number: usize) -> String {
+        // Each key takes one number, so that the client's other numbers do not depend on when the
+        // cluster changes.
+        let die = self.random(client, keys::DIE_SIDES);
+        let returns = self.client_timing.returns;
+        if let Some(limit) = returns
+            && let Some(key) = self.choices.last_writes.choose(client, limit)
+        {
+            return key;
+        }
+
+        let number = self.choices.keys.choose(self.successes, die);
+        let key = format!("k{history_number}-{number}");
+        if returns.is_some() {
+            self.choices.last_writes.record_generated(&key);
+        }
+        key
     }
 
     /// Returns a random number below `count`, from the sequence of this client.

@@ -16,10 +16,14 @@ use peer_runtime::verdicts::observation::PollingCode;
 use super::client::Client;
 use super::handle::History;
 use super::log::SharedLog;
+use super::retries::AfterRound;
 
 /// The minimum pause of a client after an error. Without this pause, a node that refuses
 /// connections would flood the history with failed operations.
 pub(super) const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(100);
+/// The minimum pause before a quick retry. Without it, a client whose interval is zero would use up
+/// its retries at once.
+const PAUSE_BEFORE_RETRY: Duration = Duration::from_millis(5);
 
 /// The running clients of a history, as a future that never completes. Pass it to
 /// [`Nemesis::run`](crate::nemesis::Nemesis::run), or call [`lasting`](Self::lasting).
@@ -160,13 +164,47 @@ impl<C: Checker> History<C> {
     }
 
     async fn pause_after_round(&self, client: &Client<C>) {
-        let pace = self.log.lock().client_timing.pace.unwrap_or(1);
-        let mut pause = self.interval / pace;
+        let timing = self.log.lock().client_timing;
+        let interval = self.interval / timing.pace.unwrap_or(1);
 
         let had_error = client.take_pause_request();
-        if had_error {
-            pause = pause.max(PAUSE_AFTER_ERROR);
+        if let Some(limit) = timing.retries {
+            self.pause_busy_client(client.rank(), had_error, limit, interval)
+                .await;
+        } else if had_error {
+            io_thread::sleep(interval.max(PAUSE_AFTER_ERROR)).await;
+        } else {
+            io_thread::sleep(interval).await;
         }
-        io_thread::sleep(pause).await;
+    }
+
+    /// Pauses a client that may have `limit` quick retries in a row. The pause is never shorter
+    /// than `interval`.
+    async fn pause_busy_client(
+        &self,
+        rank: usize,
+        had_error: bool,
+        limit: u32,
+        interval: Duration,
+    ) {
+        let (next, mut cluster_changes) = {
+            let mut log = self.log.lock();
+            let next = log.retries.end_round(rank, had_error, limit);
+            if next == AfterRound::AnnounceRecovery {
+                log.notify_cluster_changed();
+            }
+            (next, log.cluster_changes.subscribe())
+        };
+
+        let retry_pause = interval.max(PAUSE_BEFORE_RETRY);
+        match next {
+            AfterRound::Continue | AfterRound::AnnounceRecovery => io_thread::sleep(interval).await,
+            AfterRound::RetryQuickly => io_thread::sleep(retry_pause).await,
+            AfterRound::Rest => {
+                let rest_end = Deadline::after(PAUSE_AFTER_ERROR);
+                io_thread::sleep(retry_pause).await;
+                io_thread::within(rest_end, cluster_changes.changed()).await;
+            }
+        }
     }
 }

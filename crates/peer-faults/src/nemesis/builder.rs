@@ -134,6 +134,12 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// - If the test has the [default faults](Fault::defaults), it may tear its power losses.
 /// - It may divide the `interval` of the clients by four, and let half of them wait up to 8 s for a
 ///   reply.
+/// - It may make the clients *busy* around each change of the cluster: when a node restarts, a
+///   fault ends, a node takes a [role](Self::role), or a client succeeds after a long series of
+///   errors. After such a change, each client returns to the keys of the last acknowledged writes
+///   for 12 of its next [keys](crate::history::Client::key). It also skips its rest after up to 20
+///   errors in a row, after a change and after a success. All clients rest as usual while fewer
+///   than a quarter of the requests of some kind have succeeded.
 /// - It gives the cluster time to recover after about 5 s of overlapping faults. Unless the test
 ///   itself has several lanes, it also does so between any two faults that the cluster might not
 ///   survive at once.
@@ -198,6 +204,9 @@ impl<'a> Nemesis<'a> {
     /// report then shows the roles that a fault has hit, and a replay aims at their new holders. So
     /// `find` must cope with nodes that are down or paused. Two calls never run at once. To ask
     /// objects, use [`find_peer`](peer_runtime::RemoteSlice::find_peer), which does.
+    ///
+    /// A schedule with [busy clients](Self#campaigns) also calls `find` up to 100 times a second
+    /// throughout its run, unless it has a custom fault. These calls are dropped after 500 ms, too.
     pub fn role<F>(mut self, name: &str, find: impl Fn() -> F + 'a) -> Self
     where
         F: Future<Output: Look<Found: Borrow<Peer>>> + 'a,
@@ -652,7 +661,7 @@ fn draw_varied_plan(
         time_limit: usual_limit,
     };
 
-    let varied = if SeedVersion::of_seed(seed) == SeedVersion::Combined {
+    let varied = if SeedVersion::of_seed(seed) >= SeedVersion::Combined {
         let mut guide = guide.map(|guide| guide.lock());
         combination::draw(spec, seed, settings, guide.as_deref_mut(), check)
     } else {

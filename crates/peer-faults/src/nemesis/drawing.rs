@@ -5,7 +5,7 @@
 //! | `defaults` | fills in the faults that a test has left to the nemesis |
 //! | `spec` | draws a schedule from the faults of a test and a seed |
 //! | `variation` | varies those faults for one round of a campaign |
-//! | `combination` | adds second faults, triggers on syncs and torn writes to such a round |
+//! | `combination` | adds second faults, triggers on syncs, torn writes and busy clients to such a round |
 //! | `round_events` | finds the rare log messages and the syncs of a round that has ended |
 //! | `guide` | learns from those events which faults and triggers later rounds should use |
 //! | `shrink` | removes faults from a schedule that has failed |

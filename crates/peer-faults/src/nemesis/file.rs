@@ -26,6 +26,14 @@ use super::schedule::{HEADER, Schedule, Step, Target, VERSIONS, same_node_origin
 use super::words::{self, Word};
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
+/// The first words of the lines that apply to the whole schedule.
+const SETTINGS: [&str; 5] = [
+    "repeat",
+    "client_patience",
+    "client_pace",
+    "client_retries",
+    "client_returns",
+];
 
 /// Parses a schedule. `check` returns an error for a step that the test cannot run.
 pub(crate) fn parse(
@@ -95,11 +103,9 @@ impl Parser {
                 let total = self.wait + values::parse_duration(duration)?;
                 self.wait = values::check_duration_limit(total)?;
             }
-            [
-                name @ ("repeat" | "client_patience" | "client-patience" | "client_pace"
-                | "client-pace"),
-                value @ ..,
-            ] => self.parse_setting(&name.replace('-', "_"), value)?,
+            [name, value @ ..] if SETTINGS.contains(&&*name.replace('-', "_")) => {
+                self.parse_setting(&name.replace('-', "_"), value)?;
+            }
             ["start"] | ["start", "wait" | "end" | "start", ..] => {
                 return Err(LineError::Rule(
                     "a fault must follow `start`, as in `start kill 0 for 2s`",
@@ -127,6 +133,14 @@ impl Parser {
             "client_pace" => {
                 let pace = values::parse_factor(value)?;
                 schedule.clients.pace.replace(pace).is_some()
+            }
+            "client_retries" => {
+                let retries = values::parse_factor(value)?;
+                schedule.clients.retries.replace(retries).is_some()
+            }
+            "client_returns" => {
+                let returns = values::parse_factor(value)?;
+                schedule.clients.returns.replace(returns).is_some()
             }
             _ => {
                 let patience = values::parse_duration(value)?;
@@ -267,6 +281,18 @@ power_off it for 1s when syncing "Snap/*" after 0ns
 wait 2s
 end
 "#;
+
+/// A schedule with every kind of line that format version 7 adds. Later releases must still be able
+/// to parse it.
+#[cfg(test)]
+pub(crate) const PINNED_7: &str = "peer schedule 7
+client_retries 20
+client_returns 12
+wait 1s
+kill leader for 1s
+wait 2s
+end
+";
 
 #[cfg(test)]
 mod tests {
@@ -422,6 +448,25 @@ mod tests {
     }
 
     #[test]
+    fn version_7_is_read_as_people_type_it() {
+        for text in [
+            PINNED_7.to_owned(),
+            PINNED_7
+                .replace("client_", "Client-")
+                .replace("12", "12 times")
+                .replace("schedule 7", "schedule 1"),
+        ] {
+            assert_eq!(read(&text).as_deref(), Ok(PINNED_7), "{text}");
+        }
+        for misplaced in [
+            PINNED_7.replace("wait 1s", "client_retries 2"),
+            PINNED_7.replace("wait 1s", "client_returns 2"),
+        ] {
+            assert!(read(&misplaced).unwrap_err().contains("write it once"));
+        }
+    }
+
+    #[test]
     fn a_wait_after_start_counts_from_the_beginning_of_the_fault() {
         let schedule = parse(PINNED_3, |_| Ok(())).unwrap();
         let begins: Vec<_> = schedule
@@ -447,6 +492,9 @@ mod tests {
             ("kill when for 1s", "1"),
             ("slow 0.5 0 for 1s", "4"),
             ("kill same for 1s", "1"),
+            ("client_pace 2", "6"),
+            ("client_retries 1", "7"),
+            ("repeat 2\nclient_returns 1", "7"),
             (
                 "kill it for 1s when syncing\nkill it for 1s when syncing after 1ms",
                 "4",
@@ -519,6 +567,8 @@ mod tests {
                 "write `when syncing`",
                 "a pattern",
             ),
+            ("client_retries 0", "a whole number", "not `0`"),
+            ("client_returns", "a whole number", "it is missing"),
             ("repeat 0", "a whole number", "not `0`"),
             ("client_pace 0.5", "a whole number", "not `0.5`"),
             ("kill same node for 1s", "`same node` needs", "`when`"),
@@ -573,8 +623,8 @@ mod tests {
         for (old, new, error) in [
             (
                 "schedule 1",
-                "schedule 7",
-                "line 1, `peer schedule 7`: this release",
+                "schedule 8",
+                "line 1, `peer schedule 8`: this release",
             ),
             (
                 "peer schedule 1",

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `cluster` | the nodes and their network, and which faults they can take |
 //! | `roles` | finds the node that has a role, such as the leader |
+//! | `changes` | notices a role that moves and a node that restarts, for busy clients |
 //! | `triggers` | listens to lines and syncs, and finds the fault that they fire |
 //! | `board` | lists the faults that have begun and are not yet healed |
 //! | `inject` | runs one fault from its beginning to its healing |
@@ -15,6 +16,7 @@
 //! These modules identify a fault by the index of its step in the schedule.
 
 pub(crate) mod board;
+pub(crate) mod changes;
 pub(crate) mod cluster;
 mod controller;
 pub(crate) mod crashes;

@@ -3,7 +3,8 @@
 //! Three futures run side by side: the scheduler decides when each fault begins and ends, the
 //! runner injects and heals the faults, and a watcher waits for a node to crash. A crash, a fault
 //! that fails, or the end of the workload sets [`Player::stop`]. The scheduler is then dropped, and
-//! the runner heals all faults at once.
+//! the runner heals all faults at once. If the schedule has busy clients, a fourth future tells
+//! them of the changes of the cluster.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -19,10 +20,10 @@ use tokio::sync::{mpsc, watch};
 use super::coverage::FaultCoverage;
 use super::invalid_fault::InvalidFault;
 use super::nodes::cluster::Cluster;
-use super::nodes::crashes;
 use super::nodes::evidence::{FaultEvidence, nemesis_error};
 use super::nodes::inject::Injector;
 use super::nodes::roles::Roles;
+use super::nodes::{changes, crashes};
 use super::recovery::{Recovery, Stall};
 use super::runner::FaultRunner;
 use super::schedule::{Action, Schedule, Step, Target};
@@ -106,7 +107,11 @@ impl<'a> Player<'a> {
             has_played.send_replace(true);
             outcome
         };
-        let (crash, outcome) = tokio::join!(self.watch_for_crash(&has_played), playing);
+        let (crash, outcome, ()) = tokio::join!(
+            self.watch_for_crash(&has_played),
+            playing,
+            Box::pin(self.watch_for_changes(&plan.schedule, &has_played)),
+        );
 
         if let Some(crash) = &crash {
             self.trial.crash.get_or_init(|| crash.clone());
@@ -131,6 +136,28 @@ impl<'a> Player<'a> {
             self.stop.send_replace(true);
         }
         crash
+    }
+
+    /// Tells busy clients when a node restarts or a role moves, until `has_played` is set.
+    async fn watch_for_changes(&self, schedule: &Schedule, has_played: &watch::Sender<bool>) {
+        if !schedule.clients.is_busy() {
+            return;
+        }
+
+        let notify = || self.trial.notify_cluster_changed();
+        let watching_roles = async {
+            // The functions of a custom fault may share a connection with a finder.
+            let has_custom = schedule.steps.iter().any(|step| step.action.is_custom());
+            let has_clients = !self.trial.histories.lock().is_empty();
+            if has_clients && !has_custom {
+                changes::watch_roles(&self.roles, has_played, notify).await;
+            }
+            io_thread::wait_until_set(&mut has_played.subscribe()).await;
+        };
+        tokio::select! {
+            never = changes::watch_restarts(&self.cluster.nodes, notify) => match never {},
+            () = watching_roles => {}
+        }
     }
 
     /// Runs the scheduler and the runner, until the schedule is over and all faults are healed.

@@ -213,6 +213,7 @@ impl FaultRunner<'_, '_, '_> {
             injection.healed = Some(self.time_since_start());
         });
         self.recovery.notify_fault_ended();
+        self.trial.notify_cluster_changed();
         result
     }
 

@@ -43,7 +43,8 @@ pub(super) const HEADER: &str = "peer schedule";
 /// | 4 | `slow`, `when`, `where` |
 /// | 5 | the faults of clocks |
 /// | 6 | `repeat`, `client_patience`, `client_pace`, `skip_clock`, `same node`, `when syncing` |
-pub(super) const VERSIONS: [&str; 6] = ["1", "2", "3", "4", "5", "6"];
+/// | 7 | `client_retries`, `client_returns` |
+pub(super) const VERSIONS: [&str; 7] = ["1", "2", "3", "4", "5", "6", "7"];
 
 /// The maximum value of a duration in a schedule, except for the jump of a clock.
 pub(super) const MAX_DURATION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
@@ -238,6 +239,9 @@ impl Schedule {
     /// Returns the first version of the format that can express this schedule.
     /// `docs/src/formats.md` lists what each version has added.
     fn format_version(&self) -> usize {
+        if self.clients.is_busy() {
+            return 7;
+        }
         if self.repeat.is_some() || self.clients != ClientTiming::default() {
             return 6;
         }
@@ -426,6 +430,12 @@ impl fmt::Display for Schedule {
         }
         if let Some(pace) = self.clients.pace {
             writeln!(f, "client_pace {pace}")?;
+        }
+        if let Some(retries) = self.clients.retries {
+            writeln!(f, "client_retries {retries}")?;
+        }
+        if let Some(returns) = self.clients.returns {
+            writeln!(f, "client_returns {returns}")?;
         }
 
         // A wait counts from the end of the previous fault, or from its beginning after `start`.

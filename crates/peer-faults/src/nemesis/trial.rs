@@ -206,6 +206,13 @@ impl Trial {
             .collect()
     }
 
+    /// Tells the busy clients of all histories that a role has moved, or that a node has come back.
+    pub(super) fn notify_cluster_changed(&self) {
+        for history in self.histories.lock().iter() {
+            history.notify_cluster_changed();
+        }
+    }
+
     /// Counts the operations of all histories.
     pub(crate) fn count_operations(&self) -> usize {
         self.histories

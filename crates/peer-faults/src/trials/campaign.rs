@@ -261,7 +261,7 @@ impl<'a> CampaignRunner<'a> {
     fn run_round(&self, first_seed: u64) {
         let round = self.rounds_begun.fetch_add(1, Ordering::Relaxed) + 1;
         let trial = Trial {
-            round_seed: Some(SeedVersion::Combined.round_seed(first_seed, round)),
+            round_seed: Some(SeedVersion::Busy.round_seed(first_seed, round)),
             campaign_round: Some(self.new_round(round)),
             ..Trial::default()
         };

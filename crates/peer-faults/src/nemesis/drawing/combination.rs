@@ -1,4 +1,4 @@
-//! Draws a round of a campaign for a seed of version 5. Such a round is a
+//! Draws a round of a campaign for a seed of version 5 or 6. Such a round is a
 //! [variation](super::variation) with a random set of these features, and keeps to the same limits:
 //!
 //! | feature | an example of a bug that needs it |
@@ -8,6 +8,7 @@
 //! | torn writes, and crashes in a row | a recovery that does not cut off a partial record |
 //! | patient clients | a deposed leader that acknowledges a write whose entry was replaced |
 //! | faster clients, longer rounds | anything that needs a long log, as a snapshot does |
+//! | busy clients, from version 6 | a new leader that serves reads before it has applied its log |
 //!
 //! A *follower* is a fault on the same node as the step before it. It is either nested in that
 //! step, or one of a few quick crashes after it:
@@ -31,6 +32,7 @@ use crate::nemesis::dice::Dice;
 use crate::nemesis::fault::{Aim, Fault};
 use crate::nemesis::invalid_fault::InvalidFault;
 use crate::nemesis::schedule::{Action, Event, Schedule, Step, Target};
+use crate::seed::SeedVersion;
 
 /// The faults of a varied round may begin for at least this long, even if the test is shorter.
 pub(crate) const MIN_TIME_LIMIT: Duration = Duration::from_secs(5);
@@ -40,6 +42,10 @@ const LONG_ROUND_FACTOR: u32 = 4;
 const FAST_CLIENT_PACE: u32 = 4;
 /// How long a patient client waits for a reply: longer than a fault and the reconnection after it.
 const CLIENT_PATIENCE: Duration = Duration::from_secs(8);
+/// The chance that a round has busy clients, and the values of their settings.
+const BUSY_CLIENTS_CHANCE: f64 = 0.5;
+const BUSY_CLIENT_RETRIES: u32 = 20;
+const BUSY_CLIENT_RETURNS: u32 = 12;
 
 /// How many crashes follow a fault on its node, and the gap before each of them.
 const CRASHES_IN_A_ROW: usize = 3;
@@ -75,6 +81,7 @@ struct Features {
     is_long: bool,
     fast_clients: bool,
     patient_clients: bool,
+    busy_clients: bool,
     torn_writes: bool,
     followers: bool,
     sync_triggers: bool,
@@ -82,7 +89,7 @@ struct Features {
 }
 
 impl Features {
-    fn draw(dice: &mut Dice, guide: Option<&Guide>) -> Self {
+    fn draw(dice: &mut Dice, version: SeedVersion, guide: Option<&Guide>) -> Self {
         let is_long = dice.happens(0.06);
         let fast_clients = dice.happens(0.3);
         let patient_clients = dice.happens(0.5);
@@ -90,6 +97,8 @@ impl Features {
         let followers = dice.happens(0.4);
         let wants_sync_triggers = dice.happens(0.5);
         let wants_message_triggers = dice.happens(0.85);
+        // An earlier version must not draw this number.
+        let busy_clients = version >= SeedVersion::Busy && dice.happens(BUSY_CLIENTS_CHANCE);
 
         // A trigger would disturb the timing of the followers. Another lane would disturb the
         // writes that a recovery has to catch up with.
@@ -101,6 +110,7 @@ impl Features {
             is_long,
             fast_clients: fast_clients || is_long,
             patient_clients,
+            busy_clients,
             torn_writes,
             followers,
             sync_triggers,
@@ -117,6 +127,8 @@ impl Features {
         ClientTiming {
             patience: self.patient_clients.then_some(patience),
             pace: self.fast_clients.then_some(FAST_CLIENT_PACE),
+            retries: self.busy_clients.then_some(BUSY_CLIENT_RETRIES),
+            returns: self.busy_clients.then_some(BUSY_CLIENT_RETURNS),
         }
     }
 }
@@ -131,7 +143,7 @@ pub(crate) fn draw(
 ) -> Result<DrawnRound, DrawError> {
     // The variation and its lanes derive their generators from the same seed in other ways.
     let mut dice = Dice::new(seed.rotate_left(32));
-    let features = Features::draw(&mut dice, guide.as_deref());
+    let features = Features::draw(&mut dice, SeedVersion::of_seed(seed), guide.as_deref());
     let duration = if features.is_long {
         settings.duration * LONG_ROUND_FACTOR
     } else {
@@ -429,7 +441,19 @@ mod tests {
     use crate::nemesis::file::parse;
     use crate::nemesis::nodes::triggers::NodeEvent;
 
-    fn rounds(faults: &[Fault], may_tear: bool, mut guide: Option<Guide>) -> Vec<Schedule> {
+    const VERSION_5: u64 = 5_000_000_000_000_000;
+    const VERSION_6: u64 = 6_000_000_000_000_000;
+
+    fn rounds(faults: &[Fault], may_tear: bool, guide: Option<Guide>) -> Vec<Schedule> {
+        rounds_from(0, faults, may_tear, guide)
+    }
+
+    fn rounds_from(
+        first_seed: u64,
+        faults: &[Fault],
+        may_tear: bool,
+        mut guide: Option<Guide>,
+    ) -> Vec<Schedule> {
         let spec = ScheduleSpec {
             lanes: vec![faults.to_vec()],
             lasting: None,
@@ -443,7 +467,7 @@ mod tests {
         };
 
         let mut schedules = Vec::new();
-        for seed in 0..200 {
+        for seed in first_seed..first_seed + 200 {
             let round = draw(&spec, seed, settings, guide.as_mut(), |_| Ok(())).unwrap();
             schedules.push(round.schedule);
         }
@@ -475,6 +499,41 @@ mod tests {
             .to_string(),
             pinned
         );
+    }
+
+    /// If this test fails, fix the code instead of updating the expected schedule.
+    #[test]
+    fn a_seed_of_version_6_gives_the_same_round_in_every_release() {
+        let rounds = rounds_from(VERSION_6, &usual(), true, None);
+        let busy_rounds: Vec<usize> = (0..20)
+            .filter(|&number| rounds[number].clients.is_busy())
+            .collect();
+        assert_eq!(busy_rounds, [0, 2, 4, 5, 11, 15]);
+
+        let round = &rounds[2];
+        let pinned = "peer schedule 7\nclient_patience 8s\nclient_retries 20\nclient_returns 12\n\
+            wait 176ms\nisolate 0 for 3.97s\nwait 142ms\ntorn_power_off 2049265107 all for 281ms\n\
+            wait 176ms\ntorn_power_off 2160212906 all for 283ms\n\
+            wait 135ms\nisolate 1 for 2.17s\nwait 1.5s\nend\n";
+        let beginning = Schedule {
+            steps: round.steps[..4].to_vec(),
+            ..*round
+        };
+        assert_eq!(beginning.to_string(), pinned);
+    }
+
+    #[test]
+    fn only_version_6_has_busy_clients() {
+        let count_busy = |first_seed| {
+            let mut busy_rounds = rounds_from(first_seed, &usual(), true, None);
+            busy_rounds.retain(|round| round.clients.is_busy());
+            for round in &busy_rounds {
+                assert_eq!(parse(&round.to_string(), |_| Ok(())).as_ref(), Ok(round));
+            }
+            busy_rounds.len()
+        };
+        assert_eq!(count_busy(VERSION_5), 0);
+        assert!((80..120).contains(&count_busy(VERSION_6)));
     }
 
     #[test]

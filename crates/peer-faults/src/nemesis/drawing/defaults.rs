@@ -99,7 +99,7 @@ pub(crate) fn default_faults<'a>(
             if has_network {
                 faults.push(prefer_role(Fault::isolate(), role));
             }
-            if !has_network || version == SeedVersion::Combined {
+            if !has_network || version >= SeedVersion::Combined {
                 faults.push(prefer_role(Fault::pause(), role));
             }
         }
@@ -114,7 +114,7 @@ pub(crate) fn default_faults<'a>(
             faults.push(Fault::power_off());
         }
     }
-    if version == SeedVersion::Combined && has_disks {
+    if version >= SeedVersion::Combined && has_disks {
         faults.push(Fault::delay_syncs(SYNC_DELAY).of_all());
     }
     faults

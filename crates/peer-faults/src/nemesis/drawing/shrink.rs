@@ -533,6 +533,18 @@ mod tests {
     }
 
     #[test]
+    fn busy_clients_remain_only_if_the_failure_needs_them() {
+        let busy = "client_retries 20\nclient_returns 12\nkill 0 for 1s";
+        let whole = read(&format!("{busy}\npause 1 for 1s"));
+        let has_kill = |schedule: &Schedule| schedule.to_string().contains("kill");
+
+        let needed = shrink(&whole, 2, |run| has_kill(run) && run.clients.is_busy());
+        assert_eq!(needed.schedule, read(busy).to_string());
+        let needless = shrink(&whole, 2, has_kill);
+        assert_eq!(needless.schedule, read("kill 0 for 1s").to_string());
+    }
+
+    #[test]
     fn exactly_the_needed_faults_remain_although_each_first_run_passes() {
         let whole = parse(PINNED_3, |_| Ok(())).unwrap();
         for subset in 0..1 << whole.steps.len() {

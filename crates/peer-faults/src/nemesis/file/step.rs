@@ -130,7 +130,7 @@ fn take_action(name: &str, arguments: &mut &[&str], line: &[Word]) -> Result<Act
                         delay TIME, loss SHARE, flip_bit SEED PATTERN, truncate SEED PATTERN, \
                         advance_clock TIME, set_back_clock TIME, drift_clock RATE, strobe_clock \
                         TIME every TIME, skip_clock TIME, custom NAME, repeat, client_patience, \
-                        client_pace, start or end";
+                        client_pace, client_retries, client_returns, start or end";
             return Err(LineError::Rule(rule));
         }
     };

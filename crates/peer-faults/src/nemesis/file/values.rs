@@ -10,7 +10,7 @@ use peer_base::util::setting;
 use super::error::LineError;
 use crate::nemesis::schedule::MAX_DURATION;
 
-/// The maximum of `repeat` and `client_pace`.
+/// The maximum of `repeat`, `client_pace`, `client_retries` and `client_returns`.
 const MAX_FACTOR: u32 = 1_000;
 
 /// Parses a whole number such as `3`, `3x` or `3 times`.

@@ -34,11 +34,23 @@ pub(crate) struct FoundHolder {
     pub(crate) node: Peer,
 }
 
+/// The result of a lookup in the background.
+pub(super) enum Sighting {
+    Holder(Peer),
+    /// The finder has returned no node in time.
+    Vacant,
+    /// A fault was looking up a role, so the finder was not called.
+    Skipped,
+}
+
 #[derive(Default)]
 pub(crate) struct Roles<'a> {
     finders: Vec<(String, RoleFinder<'a>)>,
     /// Locked during each call of a finder, because the finders may share a connection.
     finder_lock: Mutex<()>,
+    /// Also locked during a lookup in the background. A fault waits for this lock before its own
+    /// time limit begins, so that such a lookup does not make a role seem vacant.
+    background_lock: Mutex<()>,
     /// The roles that were looked up, in lower case, each with whether it ever had a node.
     pub(crate) was_found: RefCell<BTreeMap<String, bool>>,
 }
@@ -92,8 +104,28 @@ impl<'a> Roles<'a> {
         Ok(node)
     }
 
+    /// Makes one attempt to find the holder of `role`, unless a fault is looking up a role. It does
+    /// not count for `was_found`.
+    pub(super) async fn look_in_background(&self, role: &str) -> Sighting {
+        let _in_background = self.background_lock.lock().await;
+        let (Ok(_locked), Ok(finder)) = (self.finder_lock.try_lock(), self.finder(role)) else {
+            return Sighting::Skipped;
+        };
+
+        match io_thread::within(Deadline::after(LOOKUP_TIMEOUT), finder()).await {
+            Some(Ok(node)) => Sighting::Holder(node),
+            Some(Err(_)) | None => Sighting::Vacant,
+        }
+    }
+
+    /// Waits for the lookups in the background that have begun, or are about to.
+    async fn wait_for_background(&self) {
+        drop(self.background_lock.lock().await);
+    }
+
     /// Returns the node that has `role`, or `None` if the role is still vacant after `limit`.
     pub(crate) async fn holder_within(&self, role: &str, limit: Duration) -> Option<Peer> {
+        self.wait_for_background().await;
         let deadline = Deadline::after(limit);
         let search = eventually(UNLIMITED, || self.find(role));
         io_thread::within(deadline, search).await?.ok()
@@ -107,6 +139,7 @@ impl<'a> Roles<'a> {
         board: &Board,
         limit: Duration,
     ) -> Result<Peer, Option<String>> {
+        self.wait_for_background().await;
         let last_problem = Cell::new(None);
         let find = async || {
             let found = self.find(role).await;
@@ -146,6 +179,7 @@ impl<'a> Roles<'a> {
             let node = if find_holder(assumed, role).is_some() {
                 self.holder_within(role, ASSUMED_ROLE_TIMEOUT).await
             } else {
+                self.wait_for_background().await;
                 let deadline = Deadline::after(LOOKUP_TIMEOUT);
                 let found = io_thread::within(deadline, self.find(role)).await;
                 found.and_then(Result::ok)
