@@ -1,5 +1,6 @@
 //! The nemesis: random faults, schedules and campaigns. `examples/raft` tests it on planted bugs.
 
+mod busy_clients;
 mod campaigns;
 mod clocks;
 mod custom_faults;
