@@ -14,6 +14,7 @@ pub mod stack_frame;
 pub mod stacks;
 pub mod trace;
 pub mod user_frames;
+pub mod violation_kind;
 
 /// The prefix of the console lines that this library itself writes.
 pub const CONSOLE_PREFIX: &str = "[peer] ";

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use peer_base::diag::history_evidence::TransactionDependency;
+use peer_base::diag::violation_kind::{ViolationKind, ViolationKinds};
 use peer_base::util::timeouts::Deadline;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -93,6 +94,8 @@ pub struct Budget {
     pub(crate) deadline: Deadline,
     /// Whether the test ended before its check. See `Limits::is_cut_short`.
     pub(crate) is_cut_short: bool,
+    /// See `Limits::passed_over`.
+    pub(crate) passed_over: ViolationKinds,
 }
 
 /// The result of checking one key.
@@ -104,6 +107,7 @@ pub enum Finding {
     ValidWithGaps(Vec<CoverageGap>),
     /// A reply is wrong.
     Invalid {
+        kind: ViolationKind,
         /// The text that follows the key in the report, such as "is not linearizable".
         problem: String,
         /// The operations to show, starting with the one that got the wrong reply.
@@ -118,11 +122,41 @@ pub enum Finding {
 }
 
 impl Finding {
-    pub(crate) fn invalid(problem: impl Into<String>, clues: Vec<Clue>) -> Self {
+    pub(crate) fn invalid(
+        kind: ViolationKind,
+        problem: impl Into<String>,
+        clues: Vec<Clue>,
+    ) -> Self {
         Self::Invalid {
+            kind,
             problem: problem.into(),
             clues,
         }
+    }
+
+    fn violation_kind(&self) -> Option<ViolationKind> {
+        match self {
+            Self::Invalid { kind, .. } => Some(*kind),
+            Self::Anomalous(anomaly) => Some(anomaly.kind),
+            _ => None,
+        }
+    }
+
+    /// Returns this violation, unless its kind is passed over and `find_other` finds a violation
+    /// whose kind is not.
+    pub(crate) fn unless_passed_over(
+        self,
+        passed_over: ViolationKinds,
+        find_other: impl FnOnce() -> Option<Self>,
+    ) -> Self {
+        let is_sought = |finding: &Self| {
+            let kind = finding.violation_kind();
+            kind.is_some_and(|kind| !passed_over.contains(kind))
+        };
+        if is_sought(&self) {
+            return self;
+        }
+        find_other().filter(is_sought).unwrap_or(self)
     }
 }
 
@@ -163,6 +197,7 @@ impl fmt::Display for CoverageGap {
 /// An anomaly of transactions.
 #[derive(Debug)]
 pub struct Anomaly {
+    pub(crate) kind: ViolationKind,
     /// The text that follows "the history" in the report.
     pub(crate) problem: String,
     /// The transactions to show. The explanation calls the first one `T1`, and so on.

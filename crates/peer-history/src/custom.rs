@@ -5,6 +5,8 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use peer_base::diag::history_evidence::HistoryViolation;
+use peer_base::diag::location::Location;
+use peer_base::diag::violation_kind::ViolationKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -81,6 +83,7 @@ where
 pub struct Counterexample {
     message: String,
     notes: Vec<Note>,
+    rule: &'static std::panic::Location<'static>,
 }
 
 /// A note on the operation that `client` began at `begin`.
@@ -109,10 +112,14 @@ impl Note {
 
 impl Counterexample {
     /// Creates a counterexample without operations. `message` says which rule is violated.
+    ///
+    /// A campaign reports one finding for each place in your code that calls this function.
+    #[track_caller]
     pub fn new(message: impl Display) -> Self {
         Self {
             message: message.to_string(),
             notes: Vec::new(),
+            rule: std::panic::Location::caller(),
         }
     }
 
@@ -140,7 +147,12 @@ pub fn decide_with<C: Checker>(
     result: Result<(), Counterexample>,
     offset: Duration,
 ) -> CheckResult {
-    let Err(Counterexample { message, notes }) = result else {
+    let Err(Counterexample {
+        message,
+        notes,
+        rule,
+    }) = result
+    else {
         return CheckResult::valid_unless_vacuous::<C>(operations, Vec::new());
     };
 
@@ -167,6 +179,8 @@ pub fn decide_with<C: Checker>(
     }
 
     let violation = HistoryViolation {
+        kind: ViolationKind::CustomRule,
+        rule: Some(Location::from(rule)),
         headline: message.lines().next().unwrap_or_default().to_owned(),
         rows,
         cycle: Vec::new(),

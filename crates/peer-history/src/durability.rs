@@ -21,6 +21,8 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Debug;
 use std::hash::Hash;
 
+use peer_base::diag::violation_kind::ViolationKind;
+
 use super::checker::{Checker, Clue, CoverageGap, Finding, Op, is_acknowledged_change};
 use super::explain;
 use super::operation::Operation;
@@ -213,7 +215,7 @@ impl<'a, I, O, T: Debug + Eq + Hash> Durability<'a, I, O, T> {
                 "if its replica only lags, wait for it before this read",
             ));
         }
-        Finding::invalid(problem, clues)
+        Finding::invalid(ViolationKind::LostWrite, problem, clues)
     }
 
     /// Says how many of the lost elements were acknowledged, and how many were only read.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use peer_base::diag::history_evidence::{HistoryViolation, OperationSpan, OperationSpanKind};
+use peer_base::diag::violation_kind::ViolationKind;
 use peer_base::text::secrets;
 
 use super::checker::{Anomaly, Checker, Clue, Op};
@@ -29,6 +30,7 @@ pub(super) struct Explanation {
 /// operation with that reply. `offset` is added to all times.
 pub(super) fn explain_wrong_reply<C: Checker>(
     operations: &[&Op<C>],
+    kind: ViolationKind,
     headline: String,
     clues: &[Clue],
     offset: Duration,
@@ -43,6 +45,8 @@ pub(super) fn explain_wrong_reply<C: Checker>(
     );
 
     let violation = HistoryViolation {
+        kind,
+        rule: None,
         headline,
         rows,
         cycle: Vec::new(),
@@ -87,6 +91,8 @@ pub(super) fn explain_anomaly<C: Checker>(
     rows.sort_by_key(|row| row.begin);
 
     let violation = HistoryViolation {
+        kind: anomaly.kind,
+        rule: None,
         headline,
         rows,
         cycle: anomaly.cycle,

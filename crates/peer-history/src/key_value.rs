@@ -13,12 +13,15 @@
 //!
 //! The module `search` looks for an order of the operations in this state machine.
 
+mod kinds;
+
 use std::collections::{BTreeSet, HashMap};
 
 use serde::{Deserialize, Serialize};
 
+use self::kinds::KeyValueClassifier;
 use super::checker::{Budget, Checker, Clue, Finding, Op};
-use super::linearizable::{self, KeyMachine};
+use super::linearizable::{self, Classifier, KeyMachine};
 use super::numbering::Numbering;
 use super::search::{ActionId, StateId, StateMachine};
 
@@ -334,5 +337,9 @@ impl KeyMachine for KeyValueMachine<'_> {
             }
         }
         clues
+    }
+
+    fn classifier(&self) -> impl Classifier {
+        KeyValueClassifier::new(self.operations)
     }
 }

@@ -3,12 +3,17 @@
 
 use std::collections::BTreeSet;
 
+use peer_base::diag::violation_kind::ViolationKind;
+
 use super::checker::{Budget, Clue, Finding};
 use super::operation::Operation;
 use super::search::{ActionId, Call, NO_REPLY, SearchResult, StateId, StateMachine, search};
 
 /// How many concurrent operations a counterexample shows.
 const MAX_CONCURRENT_CLUES: usize = 3;
+
+/// So many final reads must agree before a write counts as lost. A single one may be stale.
+pub(super) const MIN_FINAL_READS_FOR_LOSS: usize = 2;
 
 /// A state machine for the operations of one key. Its methods identify operations by index.
 pub(super) trait KeyMachine: StateMachine {
@@ -22,6 +27,34 @@ pub(super) trait KeyMachine: StateMachine {
     /// Returns the operations that show why the reply of operation `wrong` is impossible in all of
     /// `states`.
     fn clues(&self, wrong: usize, states: &BTreeSet<StateId>) -> Vec<Clue>;
+
+    /// Prepares to classify wrong replies, after the search has failed.
+    fn classifier(&self) -> impl Classifier;
+}
+
+/// Finds the kinds of the wrong replies of one key.
+pub(super) trait Classifier {
+    /// Returns what is wrong with the reply to an operation, if that needs no search. The result
+    /// must be certain, because a report may show it in place of the result of the search.
+    fn find_evident_violation(&self, _operation: usize) -> Option<EvidentViolation> {
+        None
+    }
+
+    /// Returns the kind of the reply that the search has blamed, if its violation is not evident.
+    fn classify(&self, wrong: usize) -> ViolationKind;
+}
+
+/// A reply that is wrong in any order of the operations.
+pub(super) struct EvidentViolation {
+    pub(super) kind: ViolationKind,
+    /// An operation that the counterexample needs, besides the clues of the state machine.
+    pub(super) clue: Option<Clue>,
+}
+
+impl From<ViolationKind> for EvidentViolation {
+    fn from(kind: ViolationKind) -> Self {
+        Self { kind, clue: None }
+    }
 }
 
 /// Checks that the operations of one key are linearizable.
@@ -46,12 +79,43 @@ pub(super) fn check<I, O>(
                 .to_owned(),
         ),
         SearchResult::NotLinearizable { wrong, states } => {
-            let mut clues = vec![Clue::new(wrong, "impossible")];
-            clues.extend(machine.clues(wrong, &states));
-            clues.extend(context_clues(operations, &calls, wrong));
-            Finding::invalid("is not linearizable", clues)
+            explain_failed_search(operations, &calls, &machine, wrong, &states, budget)
         }
     }
+}
+
+/// Returns the finding for the operation `wrong`, whose reply is impossible in all of `states`.
+///
+/// The search cannot go on after a wrong reply. So if the kind of this one is passed over, only an
+/// evident violation can take its place.
+fn explain_failed_search<I, O>(
+    operations: &[&Operation<I, O>],
+    calls: &[Call],
+    machine: &impl KeyMachine,
+    wrong: usize,
+    states: &BTreeSet<StateId>,
+    budget: Budget,
+) -> Finding {
+    let explain = |wrong, violation: EvidentViolation| {
+        let mut clues = vec![Clue::new(wrong, "impossible")];
+        clues.extend(machine.clues(wrong, states));
+        clues.extend(violation.clue);
+        clues.extend(context_clues(operations, calls, wrong));
+        Finding::invalid(violation.kind, "is not linearizable", clues)
+    };
+
+    let classifier = machine.classifier();
+    let violation = classifier
+        .find_evident_violation(wrong)
+        .unwrap_or_else(|| classifier.classify(wrong).into());
+
+    explain(wrong, violation).unless_passed_over(budget.passed_over, || {
+        (0..operations.len())
+            .take_while(|_| !budget.deadline.remaining().is_zero())
+            .filter_map(|index| Some((index, classifier.find_evident_violation(index)?)))
+            .find(|(_, violation)| !budget.passed_over.contains(violation.kind))
+            .map(|(index, violation)| explain(index, violation))
+    })
 }
 
 /// Returns a call for each operation that has a reply, or that may explain another one's reply.

@@ -148,7 +148,7 @@ fn check_isolation(
         }
     }
 
-    if let Some(anomaly) = anomalies.into_first(isolation) {
+    if let Some(anomaly) = anomalies.into_first(isolation, budget.passed_over) {
         return Ok(Finding::Anomalous(anomaly));
     }
     if versions.lists.iter().all(|list| list.order.is_empty()) {

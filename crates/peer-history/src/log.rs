@@ -118,7 +118,7 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
             Err(why) => return Finding::Undecided(why),
         };
 
-        match records.check(budget.is_cut_short) {
+        match records.check(budget) {
             Ok(finding) => finding,
             Err(MissingRead(problem)) => durability::undecided_without_read::<Self>(
                 operations,

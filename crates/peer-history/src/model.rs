@@ -15,11 +15,12 @@ use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
 
+use peer_base::diag::violation_kind::ViolationKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::checker::{Budget, Checker, Clue, Finding, Op};
-use super::linearizable::{self, KeyMachine};
+use super::linearizable::{self, Classifier, KeyMachine};
 use super::numbering::Numbering;
 use super::search::{ActionId, StateId, StateMachine};
 
@@ -187,6 +188,27 @@ impl<M: Model> KeyMachine for ModelMachine<'_, M> {
         }
         let note = format!("the model returns {}", shown.join(" or "));
         vec![Clue::new(wrong, note)]
+    }
+
+    fn classifier(&self) -> impl Classifier {
+        self
+    }
+}
+
+impl<M: Model> Classifier for &ModelMachine<'_, M> {
+    /// A reply is out of date if it is right in a state that the search has passed through.
+    fn classify(&self, wrong: usize) -> ViolationKind {
+        let operation = self.operations[wrong];
+        let was_right_earlier = self.states.values.iter().any(|state| {
+            let reply = M::clone(state).apply(&operation.input);
+            operation.output() == Some(&reply)
+        });
+
+        if was_right_earlier {
+            ViolationKind::StaleOrLost
+        } else {
+            ViolationKind::ImpossibleReply
+        }
     }
 }
 

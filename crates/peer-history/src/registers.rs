@@ -16,6 +16,8 @@
 //!
 //! The module `search` looks for an order of these actions in which each one is possible.
 
+mod kinds;
+
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -24,8 +26,9 @@ use std::marker::PhantomData;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use self::kinds::RegisterClassifier;
 use super::checker::{Budget, Checker, Clue, Finding, Op};
-use super::linearizable::{self, KeyMachine};
+use super::linearizable::{self, Classifier, KeyMachine};
 use super::numbering::Numbering;
 use super::operation::Operation;
 use super::search::{ActionId, StateId, StateMachine};
@@ -272,5 +275,9 @@ impl<V: Eq + Hash> KeyMachine for RegisterMachine<'_, V> {
             // A register starts empty, so those contents need no write.
             None => Vec::new(),
         }
+    }
+
+    fn classifier(&self) -> impl Classifier {
+        RegisterClassifier::new(self.operations)
     }
 }

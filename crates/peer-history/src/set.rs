@@ -21,6 +21,7 @@ use std::hash::Hash;
 use std::marker::PhantomData;
 use std::time::Duration;
 
+use peer_base::diag::violation_kind::ViolationKind;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -106,8 +107,13 @@ impl<T: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
 
     fn check(operations: &[&Op<Self>], (): (), budget: Budget) -> Finding {
         let set = SetOperations::new(operations);
-        set.find_invented_elements()
-            .unwrap_or_else(|| set.check_durability(budget.is_cut_short))
+        let check_durability = || set.check_durability(budget.is_cut_short);
+        match set.find_invented_elements() {
+            Some(invention) => {
+                invention.unless_passed_over(budget.passed_over, || Some(check_durability()))
+            }
+            None => check_durability(),
+        }
     }
 }
 
@@ -204,7 +210,17 @@ where
         for add in attempts.take(MAX_SHOWN_ELEMENTS) {
             clues.push(Clue::new(add.operation, "is in the reply"));
         }
-        Finding::invalid("has elements that were not added", clues)
+
+        let is_aborted = self
+            .adds
+            .iter()
+            .any(|add| add.element == invented[0] && self.operations[add.operation].has_failed());
+        let kind = if is_aborted {
+            ViolationKind::AbortedValue
+        } else {
+            ViolationKind::InventedValue
+        };
+        Finding::invalid(kind, "has elements that were not added", clues)
     }
 
     fn check_durability(&self, is_cut_short: bool) -> Finding {

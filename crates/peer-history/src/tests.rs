@@ -1,9 +1,12 @@
 //! Checks the verdicts and the file format on small histories that are written out by hand.
 
+mod kinds;
+
 use std::io::ErrorKind;
 use std::time::Duration;
 
 use peer_base::diag::history_evidence::{OperationSpan, OperationSpanKind, WorkloadPeriod};
+use peer_base::diag::violation_kind::ViolationKinds;
 
 use super::KeyValueInput::{Append, Get, Put};
 use super::Outcome::{Fail, Ok, Unknown};
@@ -21,6 +24,7 @@ pub(crate) const AMPLE: Limits = Limits {
     time: Duration::from_secs(60),
     bytes: 1 << 20,
     is_cut_short: false,
+    passed_over: ViolationKinds::NONE,
 };
 
 /// A counter whose request adds an amount, and whose reply is the new sum.

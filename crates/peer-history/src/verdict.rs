@@ -8,6 +8,7 @@ use std::collections::{HashSet, VecDeque};
 use std::time::Duration;
 
 use peer_base::diag::history_evidence::HistoryViolation;
+use peer_base::diag::violation_kind::ViolationKinds;
 use peer_base::util::timeouts::Deadline;
 
 use super::checker::{Budget, Checker, CoverageGap, Finding, Op};
@@ -65,6 +66,9 @@ pub struct Limits {
     /// Whether the test ended before its check. Its last read is then an ordinary one, which may be
     /// stale.
     pub is_cut_short: bool,
+    /// A violation of these kinds is reported only if the check finds none of another kind. So a
+    /// bug that a campaign already knows does not hide another one in the same history.
+    pub passed_over: ViolationKinds,
 }
 
 /// A verdict with its details.
@@ -140,6 +144,7 @@ pub fn decide<C: Checker>(
     let deadline = Deadline::after(limits.time);
     let mut turns = first_turns::<C>(operations);
     let mut first_undecided = None;
+    let mut first_passed_over = None;
     let mut coverage_gaps = Vec::new();
 
     while let Some(mut turn) = turns.pop_front() {
@@ -148,11 +153,15 @@ pub fn decide<C: Checker>(
             bytes: limits.bytes,
             deadline,
             is_cut_short: limits.is_cut_short,
+            passed_over: limits.passed_over,
         };
 
+        let mut explanation = None;
         match C::check(&turn.operations, rules, budget) {
             Finding::Valid => {}
             Finding::ValidWithGaps(gaps) => coverage_gaps.extend(gaps),
+            // The verdict is certain, and another kind of violation is worth no long search.
+            Finding::OutOfSteps if first_passed_over.is_some() => {}
             Finding::OutOfSteps => {
                 turn.steps = turn.steps.saturating_mul(STEP_GROWTH_FACTOR);
                 turns.push_back(turn);
@@ -168,18 +177,39 @@ pub fn decide<C: Checker>(
                 }
             }
             Finding::Anomalous(anomaly) => {
-                let explanation = explain::explain_anomaly::<C>(&turn.operations, anomaly, offset);
-                return CheckResult::invalid(explanation);
+                explanation = Some(explain::explain_anomaly::<C>(
+                    &turn.operations,
+                    anomaly,
+                    offset,
+                ));
             }
-            Finding::Invalid { problem, clues } => {
+            Finding::Invalid {
+                kind,
+                problem,
+                clues,
+            } => {
                 let headline = format!("{} {problem}", turn.subject());
-                let explanation =
-                    explain::explain_wrong_reply::<C>(&turn.operations, headline, &clues, offset);
+                explanation = Some(explain::explain_wrong_reply::<C>(
+                    &turn.operations,
+                    kind,
+                    headline,
+                    &clues,
+                    offset,
+                ));
+            }
+        }
+
+        if let Some(explanation) = explanation {
+            if !limits.passed_over.contains(explanation.violation.kind) {
                 return CheckResult::invalid(explanation);
             }
+            first_passed_over.get_or_insert(explanation);
         }
     }
 
+    if let Some(explanation) = first_passed_over {
+        return CheckResult::invalid(explanation);
+    }
     match first_undecided {
         Some(reason) => CheckResult::undecided(reason),
         None => {

@@ -6,9 +6,17 @@ use serde::Serialize;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use super::location::Location;
+use super::violation_kind::ViolationKind;
+
 /// The evidence that a history is invalid.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct HistoryViolation {
+    #[serde(skip)]
+    pub kind: ViolationKind,
+    /// Where the user's own check has created its counterexample.
+    #[serde(skip)]
+    pub rule: Option<Location>,
     /// The first line of the explanation.
     pub headline: String,
     /// The operations that show the violation.

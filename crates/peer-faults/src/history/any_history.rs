@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use peer_base::diag::history_evidence::WorkloadPeriod;
+use peer_base::diag::violation_kind::ViolationKinds;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
 use peer_base::util::{io_thread, setting, threads};
@@ -54,6 +55,9 @@ pub(crate) trait AnyHistory: Send + Sync {
 
     /// Raises a warning for each silent client. `after` says what happened at `since`.
     fn warn_of_silent_clients(&self, since: Instant, after: &str);
+
+    /// Makes the checks prefer any other kind of violation to these.
+    fn pass_over(&self, kinds: ViolationKinds);
 
     /// Whether the history has operations that no check has covered.
     fn is_unchecked(&self) -> bool;
@@ -192,6 +196,10 @@ impl<C: Checker> AnyHistory for Mutex<OperationLog<C>> {
     fn warn_of_silent_clients(&self, since: Instant, after: &str) {
         let what = format!("never recovered: none of its operations succeeded after {after}");
         self.lock().warn_of_silent_clients(since, &what);
+    }
+
+    fn pass_over(&self, kinds: ViolationKinds) {
+        self.lock().limits.passed_over = kinds;
     }
 
     fn is_unchecked(&self) -> bool {

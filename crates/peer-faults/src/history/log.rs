@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use peer_base::diag::violation_kind::ViolationKinds;
 use peer_base::util::mutex::Mutex;
 use peer_history::{CheckResult, Checker, Limits, Op, Operation, Outcome};
 use peer_node::diag::error::Error;
@@ -20,6 +21,7 @@ const DEFAULT_LIMITS: Limits = Limits {
     time: Duration::from_secs(20),
     bytes: 512 << 20,
     is_cut_short: false,
+    passed_over: ViolationKinds::NONE,
 };
 
 /// How a schedule changes the behaviour of the clients.

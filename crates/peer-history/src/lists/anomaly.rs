@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use peer_base::diag::history_evidence::TransactionDependency;
+use peer_base::diag::violation_kind::{ViolationKind, ViolationKinds};
 
 use super::cycles::CycleLink;
 use super::dependencies::{DependencyKind, Reason};
@@ -42,10 +43,7 @@ impl AnomalyKind {
         let has_dependency = |kind| cycle.iter().any(|link| link.reason.kind() == kind);
         let is_real_time = has_dependency(DependencyKind::RealTime);
         let read_write_count = cycle.iter().filter(|link| link.is_read_write()).count();
-        let has_adjacent_read_writes = (0..cycle.len()).any(|index| {
-            let next = (index + 1) % cycle.len();
-            cycle[index].is_read_write() && cycle[next].is_read_write()
-        });
+        let has_adjacent_read_writes = has_adjacent_read_writes(cycle);
 
         let (name, meaning) = match read_write_count {
             0 if has_dependency(DependencyKind::WriteRead) => ("G1c", "circular information flow"),
@@ -68,6 +66,42 @@ impl AnomalyKind {
             is_real_time,
         }
     }
+
+    /// Returns the coarser kind by which a campaign groups its failures. That of a cycle depends on
+    /// its dependencies, which `cycle` must have.
+    fn violation_kind(self, cycle: &[CycleLink]) -> ViolationKind {
+        match self {
+            Self::GarbageRead | Self::FutureRead => ViolationKind::InventedValue,
+            Self::Duplicate => ViolationKind::Duplicate,
+            Self::AbortedRead => ViolationKind::AbortedValue,
+            Self::LostAppend => ViolationKind::LostWrite,
+            Self::IncompatibleOrder => ViolationKind::WrongOrder,
+            Self::TornAppends | Self::IntermediateRead | Self::InternalInconsistency => {
+                ViolationKind::PartialTransaction
+            }
+            Self::LostUpdate => ViolationKind::ConflictingUpdates,
+            Self::Cycle { is_real_time, .. } => {
+                if !cycle.iter().any(CycleLink::is_read_write) {
+                    ViolationKind::CircularFlow
+                } else if is_real_time {
+                    ViolationKind::StaleRead
+                } else if is_lost_update(cycle) {
+                    ViolationKind::ConflictingUpdates
+                } else if has_adjacent_read_writes(cycle) {
+                    ViolationKind::WriteSkew
+                } else {
+                    ViolationKind::ReadSkew
+                }
+            }
+        }
+    }
+}
+
+fn has_adjacent_read_writes(cycle: &[CycleLink]) -> bool {
+    (0..cycle.len()).any(|index| {
+        let next = (index + 1) % cycle.len();
+        cycle[index].is_read_write() && cycle[next].is_read_write()
+    })
 }
 
 impl fmt::Display for AnomalyKind {
@@ -139,6 +173,7 @@ impl Anomalies {
         sentence: impl FnOnce() -> String,
     ) {
         self.examples.entry(kind).or_insert_with(|| Anomaly {
+            kind: kind.violation_kind(&[]),
             problem: String::new(),
             transactions: transactions.to_vec(),
             wrong: transactions[0],
@@ -169,19 +204,32 @@ impl Anomalies {
             });
         }
 
+        let kind = AnomalyKind::of_cycle(cycle);
         let anomaly = Anomaly {
+            kind: kind.violation_kind(cycle),
             problem: String::new(),
             transactions,
             wrong: last_to_end,
             cycle: dependencies,
             sentences: vec!["so T1 would have to come before itself".to_owned()],
         };
-        self.examples.insert(AnomalyKind::of_cycle(cycle), anomaly);
+        self.examples.insert(kind, anomaly);
     }
 
     /// Returns the example of the first kind, with a sentence that names the other kinds.
-    pub(super) fn into_first(mut self, isolation: Isolation) -> Option<Anomaly> {
-        let (kind, mut anomaly) = self.examples.pop_first()?;
+    ///
+    /// If that kind is passed over, a kind up to `LostAppend` may take its place. The later kinds
+    /// may not, because they often follow from an earlier one.
+    pub(super) fn into_first(
+        mut self,
+        isolation: Isolation,
+        passed_over: ViolationKinds,
+    ) -> Option<Anomaly> {
+        let mut independent = self.examples.range(..=AnomalyKind::LostAppend);
+        let sought = independent.find(|(_, example)| !passed_over.contains(example.kind));
+        let (&kind, _) = sought.or(self.examples.first_key_value())?;
+
+        let mut anomaly = self.examples.remove(&kind)?;
         anomaly.problem = match kind {
             AnomalyKind::LostAppend => format!("violates durability: {kind}"),
             _ => format!("violates {isolation}: {kind}"),

@@ -24,8 +24,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt::Debug;
 use std::hash::Hash;
 
+use peer_base::diag::violation_kind::ViolationKind;
+
 use super::requests::{LogInput, LogOutput};
-use crate::checker::{Clue, Finding};
+use crate::checker::{Budget, Clue, Finding};
 use crate::durability::{Addition, Durability, FullRead};
 use crate::operation::Operation;
 
@@ -183,7 +185,7 @@ impl<'a, V: Debug + Eq + Hash> Records<'a, V> {
         }
     }
 
-    pub(super) fn check(&self, is_cut_short: bool) -> Result<Finding, MissingRead> {
+    pub(super) fn check(&self, budget: Budget) -> Result<Finding, MissingRead> {
         // The later checks rely on these two: each returned value has an append, and the offsets of
         // each reply are in order.
         for reply in &self.replies {
@@ -197,9 +199,11 @@ impl<'a, V: Debug + Eq + Hash> Records<'a, V> {
 
         // A loss comes first, because a log that has lost its end also gives the same offsets to
         // new records.
-        let durability_finding = self.durability().check(is_cut_short);
+        let durability_finding = self.durability().check(budget.is_cut_short);
         if let Some(loss @ Finding::Invalid { .. }) = durability_finding {
-            return Ok(loss);
+            return Ok(
+                loss.unless_passed_over(budget.passed_over, || self.find_duplicated_record())
+            );
         }
 
         let contradiction = self
@@ -251,11 +255,16 @@ impl<'a, V: Debug + Eq + Hash> Records<'a, V> {
             value,
         };
         let mut clues = vec![invented.clue()];
+        let mut kind = ViolationKind::InventedValue;
         // Such an append has failed, or began after the reply.
         if let Some(attempt) = self.appends.iter().find(|append| append.element == value) {
             clues.push(Clue::new(attempt.operation, "is in the reply"));
+            if self.operations[attempt.operation].has_failed() {
+                kind = ViolationKind::AbortedValue;
+            }
         }
         Some(Finding::invalid(
+            kind,
             "has an invented record, which was not appended",
             clues,
         ))
@@ -263,14 +272,18 @@ impl<'a, V: Debug + Eq + Hash> Records<'a, V> {
 
     /// Finds offsets that do not increase within a reply, or that precede the requested one.
     fn find_disorder_in_reply(&self, reply: &Reply<'a, V>) -> Option<Finding> {
-        let invalid = |problem: &str, note: String| {
-            Finding::invalid(problem, vec![Clue::new(reply.operation, note)])
+        let invalid = |kind, problem: &str, note: String| {
+            Finding::invalid(kind, problem, vec![Clue::new(reply.operation, note)])
         };
 
         let (first_offset, _) = reply.records.first()?;
         if *first_offset < reply.from {
             let note = format!("goes back to offset {first_offset}");
-            return Some(invalid("has reordered records", note));
+            return Some(invalid(
+                ViolationKind::WrongOrder,
+                "has reordered records",
+                note,
+            ));
         }
 
         for pair in reply.records.windows(2) {
@@ -282,15 +295,27 @@ impl<'a, V: Debug + Eq + Hash> Records<'a, V> {
 
             if next_offset < offset {
                 let note = format!("goes back from offset {offset} to {next_offset}");
-                return Some(invalid("has reordered records", note));
+                return Some(invalid(
+                    ViolationKind::WrongOrder,
+                    "has reordered records",
+                    note,
+                ));
             }
             if value != next_value {
                 let note = format!("has {value:?} and {next_value:?} at offset {offset}");
-                return Some(invalid("has two records at one offset", note));
+                return Some(invalid(
+                    ViolationKind::WrongOrder,
+                    "has two records at one offset",
+                    note,
+                ));
             }
             if !self.allows_duplicates {
                 let note = format!("has {value:?} at offset {offset} twice");
-                return Some(invalid("has a duplicated record", note));
+                return Some(invalid(
+                    ViolationKind::Duplicate,
+                    "has a duplicated record",
+                    note,
+                ));
             }
         }
         None
@@ -332,7 +357,8 @@ impl<'a, V: Debug + Eq + Hash> Records<'a, V> {
             ),
             _ => format!("has replicas that disagree about offset {offset}"),
         };
-        Some(Finding::invalid(problem, vec![second.clue(), first.clue()]))
+        let clues = vec![second.clue(), first.clue()];
+        Some(Finding::invalid(ViolationKind::WrongOrder, problem, clues))
     }
 
     /// Returns the reply that has this sighting, or `None` if the sighting is that of an append.
@@ -360,7 +386,11 @@ impl<'a, V: Debug + Eq + Hash> Records<'a, V> {
                     copies[0].clue(),
                     Clue::new(writers[0], "its append"),
                 ];
-                return Some(Finding::invalid("has a duplicated record", clues));
+                return Some(Finding::invalid(
+                    ViolationKind::Duplicate,
+                    "has a duplicated record",
+                    clues,
+                ));
             }
         }
         None
@@ -379,7 +409,11 @@ impl<'a, V: Debug + Eq + Hash> Records<'a, V> {
                         Clue::new(reply.operation, format!("skips offset {offset}")),
                         sighting.clue(),
                     ];
-                    return Some(Finding::invalid("lost or skipped a record", clues));
+                    return Some(Finding::invalid(
+                        ViolationKind::LostWrite,
+                        "lost or skipped a record",
+                        clues,
+                    ));
                 }
             }
         }
@@ -419,7 +453,11 @@ impl<'a, V: Debug + Eq + Hash> Records<'a, V> {
                     Clue::new(latest_writer, "began later"),
                     Clue::new(writer, "was acknowledged first"),
                 ];
-                return Some(Finding::invalid("has reordered records", clues));
+                return Some(Finding::invalid(
+                    ViolationKind::WrongOrder,
+                    "has reordered records",
+                    clues,
+                ));
             }
 
             // The operations are sorted by start time, so a greater index began later.
