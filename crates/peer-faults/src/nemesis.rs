@@ -40,5 +40,7 @@ pub use fault::Fault;
 pub(crate) use injection::{Circumstances, Injection};
 pub(crate) use schedule::Schedule;
 pub(crate) use settings::{DEFAULT_SHRINK_TIME, PLAYED_FILE, SCHEDULE_FILE, shrink_limit};
-pub(crate) use trial::{CampaignEligibility, CampaignRound, Plan, Trial, watch_histories};
+pub(crate) use trial::{
+    CampaignEligibility, CampaignRound, NemesisFailure, Plan, Trial, watch_histories,
+};
 pub(crate) use untested::{RoundEffects, UntestedFaults};

@@ -10,15 +10,18 @@
 //! | `cause` | decides whether two runs have failed for the same reason |
 //! | `evidence` | adds the schedule and the histories to the outcome of a failure |
 //! | `shrinking` | makes the runs that shrink the schedule of one failure |
+//! | `other_failure` | decides whether another failure of such a run shows a defect |
 //! | `attempt` | the entry point without `PEER_CAMPAIGN` |
-//! | `campaign` | the entry point with `PEER_CAMPAIGN`; it uses `tally` and `shrink_queue` |
+//! | `campaign` | the entry point with `PEER_CAMPAIGN`; it uses `tally`, `shrink_queue` and `shrink_share` |
 
 pub(crate) mod attempt;
 pub(crate) mod campaign;
 mod cause;
 mod evidence;
+mod other_failure;
 mod run;
 mod shrink_queue;
+mod shrink_share;
 mod shrinking;
 mod tally;
 

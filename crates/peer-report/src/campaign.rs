@@ -10,6 +10,8 @@ use std::fmt::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use peer_base::diag::violation_kind::ViolationKind;
+
 use crate::json::object::JsonObject;
 use crate::json::result_json;
 use crate::phrases::count_with_noun;
@@ -61,9 +63,15 @@ pub enum CampaignState {
 #[derive(Clone, Debug, Default)]
 pub struct CampaignFinding {
     pub headline: String,
+    /// Set if the cause is an invalid history.
+    pub anomaly: Option<ViolationKind>,
+    /// How many rounds have failed with this cause, plus the run of the shrinker that met it first.
     pub count: usize,
-    /// This field and those below it describe the first of the failures.
+    /// This field and those below it describe the first of the failures. For a run of the shrinker,
+    /// this is the round from which its schedule comes.
     pub round: u32,
+    /// If the failure is that of a run of the shrinker: the index of the finding that it shrank.
+    pub while_shrinking: Option<usize>,
     pub seed: u64,
     /// The time since the start of the campaign.
     pub after: Duration,
@@ -128,6 +136,15 @@ impl Campaign {
                 " in {}",
                 count_with_noun(self.failed_rounds, "failed round")
             );
+        }
+        let from_shrinking = self
+            .findings
+            .iter()
+            .filter(|finding| finding.while_shrinking.is_some())
+            .count();
+        if from_shrinking > 0 {
+            let runs = count_with_noun(from_shrinking, "run");
+            let _ = write!(text, " and {runs} of the shrinker");
         }
         if self.findings.iter().any(|finding| finding.is_shrinking) {
             text.push_str("; shrinking");
@@ -237,6 +254,22 @@ impl Campaign {
 }
 
 impl CampaignFinding {
+    /// Names the run that has failed first: `round 3` or `a run that shrank round 3`.
+    pub fn describe_run(&self) -> String {
+        match self.while_shrinking {
+            Some(_) => format!("a run that shrank round {}", self.round),
+            None => format!("round {}", self.round),
+        }
+    }
+
+    /// Returns the headline, with the kind of anomaly if there is one.
+    pub fn describe_cause(&self) -> String {
+        match self.anomaly {
+            Some(kind) => format!("{} ({kind})", self.headline),
+            None => self.headline.clone(),
+        }
+    }
+
     /// Returns the final result of the shrinker.
     pub fn final_shrunk_schedule(&self) -> Option<&ShrunkSchedule> {
         if self.is_shrinking {
@@ -253,8 +286,10 @@ impl CampaignFinding {
     fn to_json(&self) -> JsonObject<'_> {
         JsonObject::default()
             .with("cause", &*self.headline)
+            .with_some("anomaly", self.anomaly.map(ViolationKind::name))
             .with("count", self.count)
             .with("round", self.round)
+            .with_some("while_shrinking", self.while_shrinking)
             .with("seed", self.seed)
             .with("after", self.after.as_secs_f64())
             .with_some("bundle", self.relative_bundle_path())

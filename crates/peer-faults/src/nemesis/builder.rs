@@ -146,15 +146,20 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// strict mode.
 ///
 /// A failed round is not retried. The first round with each first cause is reported with its
-/// bundle, for up to 20 causes. The campaign then uses all of its node slots to shrink that
-/// schedule, for 10 min or as long as `PEER_SHRINK` says. No round begins after the campaign's
-/// time. The shrinker may exceed that time by half, and by 10 min at most.
+/// bundle, for up to 20 causes. Here, invalid histories have different causes if their kinds of
+/// anomaly differ. Each finding is shrunk for 10 min, or as long as `PEER_SHRINK` says; only the
+/// time of its own runs counts. Meanwhile the rounds go on: all shrinking together gets a third of
+/// the time, and half of the node slots or those of one run. No round begins after the campaign's
+/// time. The shrinker then gets all slots, and may exceed that time by half, and by 10 min at most.
+///
+/// If a run of the shrinker fails with a new cause, that is a finding too. A failure of the test's
+/// own code counts only if the test passes without faults.
 ///
 /// A test runs only once if it has `#[should_panic]`, plays a fixed schedule, or does not own the
 /// nodes of its nemesis. In a `sequence`, its rounds run one at a time.
 ///
 /// A campaign does not vary the number of clients, because a test may tie a node or a state to each
-/// rank. It counts all invalid histories of a test as one finding, and all stalls as another.
+/// rank. It counts all stalls of a test as one finding.
 ///
 /// `cargo test` passes no signal on: if only cargo gets one, the campaign is killed. Its bundles
 /// then stay, but its summary says `running`.

@@ -27,7 +27,7 @@ use super::recovery::{Recovery, Stall};
 use super::runner::FaultRunner;
 use super::schedule::{Action, Schedule, Step, Target};
 use super::scheduler::Scheduler;
-use super::trial::{Plan, Trial};
+use super::trial::{NemesisFailure, Plan, Trial};
 use super::untested;
 use crate::history::ClientTiming;
 
@@ -261,19 +261,27 @@ impl<'a> Player<'a> {
 
         match outcome.schedule {
             ScheduleEnd::Stalled(stall) => {
+                self.record_failure(NemesisFailure::Stall);
                 let nodes = &self.cluster.nodes;
                 Err(self.recovery.explain_stall(stall, evidence, nodes).await)
             }
             ScheduleEnd::Stopped
                 if evidence.describe_episode().is_none() && plan.schedule.has_timed_steps() =>
             {
+                self.record_failure(NemesisFailure::TestedNothing);
                 let what = "the workload ended before the first fault";
                 let hint = "make the workload repeat its operations in a loop; the nemesis stops \
                             the workload when the run ends";
                 Err(nemesis_error(DetailedKind::Returned, what).hint(hint))
             }
-            ScheduleEnd::Stopped | ScheduleEnd::Completed => self.check_file_faults(evidence),
+            ScheduleEnd::Stopped | ScheduleEnd::Completed => self
+                .check_file_faults(evidence)
+                .inspect_err(|_| self.record_failure(NemesisFailure::TestedNothing)),
         }
+    }
+
+    fn record_failure(&self, failure: NemesisFailure) {
+        self.trial.nemesis_failure.get_or_init(|| failure);
     }
 
     /// Fails if the power losses or the damage to files have tested nothing.

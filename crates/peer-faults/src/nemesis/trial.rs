@@ -5,6 +5,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use peer_base::diag::violation_kind::ViolationKinds;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::setting;
 use peer_report::phrases::count_with_noun;
@@ -37,6 +38,8 @@ pub(crate) struct Trial {
     pub(crate) round_seed: Option<u64>,
     /// Set in a round of a campaign.
     pub(crate) campaign_round: Option<CampaignRound>,
+    /// The kinds of violation that a check reports only if it finds no other.
+    pub(crate) passed_over: ViolationKinds,
     /// Set when the nemesis begins to play.
     pub(crate) plan: OnceLock<Plan>,
     /// The faults, in the order in which they began.
@@ -45,9 +48,20 @@ pub(crate) struct Trial {
     pub(crate) slowest_recovery: Mutex<Duration>,
     /// The incident of a node that has ended the run.
     pub(crate) crash: OnceLock<JudgedIncident>,
+    /// Set if the nemesis has returned an error for one of these reasons.
+    pub(crate) nemesis_failure: OnceLock<NemesisFailure>,
     pub(crate) histories: Arc<Mutex<Vec<Arc<dyn AnyHistory>>>>,
     /// The seed of the workloads, once a client or the nemesis has needed it.
     pub(crate) seed: Arc<OnceLock<u64>>,
+}
+
+/// A failure that the nemesis itself has noticed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NemesisFailure {
+    /// The cluster did not recover, although no fault was in effect.
+    Stall,
+    /// The faults came too late for the workload, or found no files.
+    TestedNothing,
 }
 
 /// What the nemesis is to play.
@@ -269,6 +283,8 @@ pub(super) fn default_seed() -> u64 {
 fn attach_history(history: Arc<dyn AnyHistory>) -> Option<HistoryOwner> {
     let scope = scope::scope();
     let trial = Trial::of_scope(&scope);
+    history.pass_over(trial.passed_over);
+
     let mut histories = trial.histories.lock();
     if !scope.is_test() {
         // The scope of the program has no report that would show a history after its last handle is

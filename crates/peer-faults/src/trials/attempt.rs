@@ -11,8 +11,9 @@ use peer_harness::outcome::AttemptOutcome;
 use peer_harness::run::nemesis::AttemptContext;
 
 use super::evidence::attach_text;
+use super::other_failure::OtherCauses;
 use super::run::{FinishedRun, RunMode, run_test};
-use super::shrinking::ShrinkSession;
+use super::shrinking::{ShrinkLimits, ShrinkSession};
 use crate::nemesis::drawing::shrink::MEASUREMENTS;
 use crate::nemesis::{Trial, shrink_limit};
 use crate::seed::SeedVersion;
@@ -94,7 +95,7 @@ pub(super) fn finish_attempt(mut run: FinishedRun, context: &AttemptContext<'_>)
 
     // Ignore an invalid `PEER_SHRINK` value here, because the nemesis has already rejected it.
     if let Ok(Some(limit)) = shrink_limit()
-        && let Some(session) = ShrinkSession::new(&run, limit)
+        && let Some(session) = ShrinkSession::new(&run, ShrinkLimits::from_now(limit))
     {
         context.send_note(RunNote::Progress(format!(
             "failed with {}; shrinking for up to {}",
@@ -109,11 +110,16 @@ pub(super) fn finish_attempt(mut run: FinishedRun, context: &AttemptContext<'_>)
 /// Runs the jobs of `session` one after the other, and adds the result to `outcome`.
 fn shrink(session: &ShrinkSession, outcome: &mut AttemptOutcome, context: &AttemptContext<'_>) {
     let print_progress = |text| context.send_note(RunNote::Progress(text));
+    let mut other_causes = OtherCauses::default();
     while !(context.should_stop)() {
         let Some(job) = session.take_job() else {
             break;
         };
-        session.run_job(job, context, &print_progress);
+        // Such a failure is no result: the test may rightly fail without its faults.
+        if let Some(failure) = session.run_job(job, None, context, &print_progress) {
+            let is_new = other_causes.add(&failure.cause);
+            failure.keep_bundle_if(is_new, context);
+        }
     }
 
     let shrunk = session.result();

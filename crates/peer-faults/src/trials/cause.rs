@@ -4,6 +4,7 @@
 //! of the last reads. So the test's own line counts only if nothing earlier is known.
 
 use peer_base::diag::location::Location;
+use peer_base::diag::violation_kind::{ViolationKind, ViolationKinds};
 use peer_report::cause::first_cause::{CauseClass, Finding};
 use peer_report::problem::Problem;
 use peer_report::report::Attempt;
@@ -21,7 +22,11 @@ pub(super) enum FailureCause {
     InNode(Location),
     /// A node went down with this status, at an unknown place.
     Exit(String),
-    InvalidHistory,
+    InvalidHistory {
+        kind: ViolationKind,
+        /// Where the user's own check has created its counterexample.
+        rule: Option<Location>,
+    },
     /// Strict mode has forbidden warnings. The text is the hint of that failure, which is equal for
     /// the same kinds of warnings.
     Warned(String),
@@ -62,8 +67,12 @@ impl FailureCause {
         if let Some(Finding::Exit(exit)) = proof {
             return Self::Exit(exit.status.clone());
         }
-        if !attempt.bundle.violation.headline.is_empty() {
-            return Self::InvalidHistory;
+        let violation = &attempt.bundle.violation;
+        if !violation.headline.is_empty() {
+            return Self::InvalidHistory {
+                kind: violation.kind,
+                rule: violation.rule.clone(),
+            };
         }
 
         match attempt.problem.as_ref() {
@@ -77,6 +86,60 @@ impl FailureCause {
                     .is_some_and(|error| error.is_timeout),
             },
         }
+    }
+
+    pub(super) fn anomaly(&self) -> Option<ViolationKind> {
+        match self {
+            Self::InvalidHistory { kind, .. } => Some(*kind),
+            _ => None,
+        }
+    }
+
+    /// Whether this is an invalid history that may have the cause `precise`, but does not prove it.
+    fn may_be(&self, precise: &Self) -> bool {
+        let kinds = self.anomaly().zip(precise.anomaly());
+        kinds.is_some_and(|(kind, precise)| kind.may_be(precise))
+    }
+}
+
+/// The causes of the findings of a campaign, in the order of the findings.
+#[derive(Clone, Default)]
+pub(super) struct KnownCauses(Vec<FailureCause>);
+
+impl KnownCauses {
+    pub(super) fn add(&mut self, cause: FailureCause) {
+        self.0.push(cause);
+    }
+
+    /// Returns the index of the finding to which a failure with this cause belongs.
+    pub(super) fn position(&self, cause: &FailureCause) -> Option<usize> {
+        let equal = self.0.iter().position(|known| known == cause);
+        equal.or_else(|| self.0.iter().position(|known| cause.may_be(known)))
+    }
+
+    /// Whether a run that fails with the cause `seen` repeats the finding with the cause `target`.
+    ///
+    /// One bug may show as a precise kind of anomaly in one run, and as a vague kind in the next.
+    /// But if the vague kind may also be another finding, it does not count. Otherwise the shrinker
+    /// could drift from a rare bug to a frequent one.
+    pub(super) fn is_repetition(&self, target: &FailureCause, seen: &FailureCause) -> bool {
+        let may_be_other = |known| known != target && seen.may_be(known);
+        seen == target
+            || target.may_be(seen)
+            || (seen.may_be(target) && !self.0.iter().any(may_be_other))
+    }
+
+    /// Returns the kinds of anomaly that tell a run nothing new. `target` is the cause that the run
+    /// is meant to repeat, if it shrinks a finding.
+    pub(super) fn passed_over(&self, target: Option<&FailureCause>) -> ViolationKinds {
+        let sought = target.and_then(FailureCause::anomaly);
+        let known = self.0.iter().filter_map(FailureCause::anomaly);
+        // Another key of the same history may show which of the two it is.
+        let vague = [ViolationKind::StaleOrLost];
+        known
+            .chain(vague)
+            .filter(|kind| Some(*kind) != sought)
+            .collect()
     }
 }
 
@@ -117,4 +180,52 @@ fn node_location_in_problem(attempt: &Attempt) -> Option<Location> {
         .locations()
         .into_iter()
         .find(|location| Some(location) != problem.location())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ViolationKind::{Duplicate, LostWrite, StaleOrLost, StaleRead};
+    use super::*;
+
+    fn cause(kind: ViolationKind) -> FailureCause {
+        FailureCause::InvalidHistory { kind, rule: None }
+    }
+
+    fn known(kinds: &[ViolationKind]) -> KnownCauses {
+        KnownCauses(kinds.iter().copied().map(cause).collect())
+    }
+
+    #[test]
+    fn a_vague_anomaly_joins_a_precise_finding_but_hides_none() {
+        let position = |kinds, kind| known(kinds).position(&cause(kind));
+        assert_eq!(position(&[Duplicate, LostWrite], StaleOrLost), Some(1));
+        assert_eq!(position(&[StaleOrLost], LostWrite), None);
+        assert_eq!(position(&[StaleRead], LostWrite), None);
+        assert_eq!(position(&[Duplicate], StaleOrLost), None);
+    }
+
+    #[test]
+    fn the_shrinker_follows_one_bug_through_two_kinds_but_drifts_to_no_other() {
+        let repeats =
+            |kinds, target, seen| known(kinds).is_repetition(&cause(target), &cause(seen));
+        assert!(repeats(&[LostWrite], LostWrite, StaleOrLost));
+        assert!(repeats(&[StaleOrLost], StaleOrLost, LostWrite));
+        assert!(repeats(&[StaleOrLost, LostWrite], LostWrite, StaleOrLost));
+        assert!(!repeats(&[StaleRead, LostWrite], LostWrite, StaleOrLost));
+        assert!(!repeats(&[LostWrite], LostWrite, StaleRead));
+        assert!(!repeats(&[Duplicate], Duplicate, StaleOrLost));
+    }
+
+    #[test]
+    fn a_run_passes_over_the_known_anomalies_except_the_one_that_it_shrinks() {
+        let known = known(&[Duplicate, StaleRead]);
+        assert_eq!(
+            known.passed_over(None),
+            ViolationKinds::from_iter([Duplicate, StaleRead, StaleOrLost])
+        );
+        assert_eq!(
+            known.passed_over(Some(&cause(Duplicate))),
+            ViolationKinds::from_iter([StaleRead, StaleOrLost])
+        );
+    }
 }

@@ -137,7 +137,7 @@ impl FinishedRun {
     }
 
     fn end_of_last_wrong_reply(&self) -> Option<Duration> {
-        if self.cause != Some(FailureCause::InvalidHistory) {
+        if !matches!(self.cause, Some(FailureCause::InvalidHistory { .. })) {
             return None;
         }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use peer_report::campaign::{Campaign, CampaignFinding, FaultCoverage};
 use peer_report::foreign::log_lines::message_pattern;
 
-use super::cause::FailureCause;
+use super::cause::{FailureCause, KnownCauses};
 use crate::nemesis::{Circumstances, UntestedFaults};
 
 /// How many causes get a finding, and thus a bundle.
@@ -21,7 +21,19 @@ pub(super) struct Tally {
     pub(super) summary: Campaign,
     pub(super) untested: UntestedFaults,
     /// The cause of each finding, in the order of `summary.findings`.
-    causes: Vec<FailureCause>,
+    pub(super) causes: KnownCauses,
+}
+
+/// The run in which a failure has occurred.
+#[derive(Clone, Copy)]
+pub(super) struct FailedRun {
+    /// For a run of the shrinker, this is the round from which its schedule comes.
+    pub(super) round: u32,
+    pub(super) seed: u64,
+    /// For a run of the shrinker: the index of the finding that it shrank.
+    pub(super) while_shrinking: Option<usize>,
+    /// The time since the start of the campaign.
+    pub(super) after: Duration,
 }
 
 /// What one round has done.
@@ -38,7 +50,7 @@ impl Tally {
         Self {
             summary,
             untested: UntestedFaults::default(),
-            causes: Vec::new(),
+            causes: KnownCauses::default(),
         }
     }
 
@@ -114,33 +126,31 @@ impl Tally {
         Some(fault_coverage.len() - 1)
     }
 
-    /// Adds a failure of `round` to the finding with its cause. Returns the index of that finding
-    /// if it is new. `elapsed` is the time since the start of the campaign.
-    pub(super) fn count_failure(
-        &mut self,
-        cause: &FailureCause,
-        round: u32,
-        seed: u64,
-        elapsed: Duration,
-    ) -> Option<usize> {
-        if let Some(index) = self.causes.iter().position(|known| known == cause) {
-            self.summary.findings[index].count += 1;
+    /// Adds a failure to the finding with its cause. Returns the index of that finding if it is
+    /// new. A run of the shrinker counts only for a new cause, because it is meant to fail.
+    pub(super) fn count_failure(&mut self, cause: &FailureCause, run: FailedRun) -> Option<usize> {
+        if let Some(index) = self.causes.position(cause) {
+            if run.while_shrinking.is_none() {
+                self.summary.findings[index].count += 1;
+            }
             return None;
         }
-        if self.causes.len() == MAX_FINDINGS {
+        if self.summary.findings.len() == MAX_FINDINGS {
             self.summary.unlisted_failures += 1;
             return None;
         }
 
-        self.causes.push(cause.clone());
+        self.causes.add(cause.clone());
         self.summary.findings.push(CampaignFinding {
-            round,
-            seed,
-            after: elapsed,
+            anomaly: cause.anomaly(),
+            round: run.round,
+            while_shrinking: run.while_shrinking,
+            seed: run.seed,
+            after: run.after,
             count: 1,
             ..CampaignFinding::default()
         });
-        Some(self.causes.len() - 1)
+        Some(self.summary.findings.len() - 1)
     }
 
     /// Counts a warning. Warnings that differ only in numbers and names count as the same. Returns
@@ -173,6 +183,34 @@ impl Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn round(round: u32) -> FailedRun {
+        FailedRun {
+            round,
+            seed: 7,
+            while_shrinking: None,
+            after: Duration::ZERO,
+        }
+    }
+
+    #[test]
+    fn a_run_of_the_shrinker_counts_only_for_a_new_cause() {
+        let mut tally = Tally::new(Campaign::default());
+        let [first, second] = ["1", "2"].map(|status| FailureCause::Exit(status.to_owned()));
+        let shrinking = FailedRun {
+            while_shrinking: Some(0),
+            ..round(3)
+        };
+
+        assert_eq!(tally.count_failure(&first, round(3)), Some(0));
+        assert_eq!(tally.count_failure(&second, shrinking), Some(1));
+        assert_eq!(tally.count_failure(&second, shrinking), None);
+        assert_eq!(tally.count_failure(&second, round(4)), None);
+
+        let findings = tally.summary.findings.iter();
+        let counts = findings.map(|finding| (finding.while_shrinking, finding.count));
+        assert!(counts.eq([(None, 1), (Some(0), 2)]));
+    }
 
     #[test]
     fn a_fault_counts_each_time_but_its_round_once() {
@@ -236,10 +274,10 @@ mod tests {
             assert_eq!(tally.count_warning(&name), number < MAX_WARNINGS);
             let cause = FailureCause::Exit(name);
             assert_eq!(
-                tally.count_failure(&cause, 1, 7, Duration::ZERO),
+                tally.count_failure(&cause, round(1)),
                 (number < MAX_FINDINGS).then_some(number)
             );
-            assert_eq!(tally.count_failure(&cause, 2, 8, Duration::ZERO), None);
+            assert_eq!(tally.count_failure(&cause, round(2)), None);
         }
 
         let Campaign {

@@ -147,6 +147,7 @@ fn problem_from_forbidden_warnings(warnings: Vec<JudgedIncident>) -> Option<Prob
         _ => Some(Problem::Warned {
             lines: format_incidents(&warnings, ToString::to_string),
             hint: Warning::hint(&kinds),
+            is_about_pass: kinds.iter().all(|kind| kind.is_about_pass()),
             locations: warnings
                 .iter()
                 .filter_map(JudgedIncident::location)

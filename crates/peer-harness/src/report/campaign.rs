@@ -5,7 +5,7 @@
 //! it can name a command that was measured.
 //!
 //! A *campaign* runs one test in many *rounds*, each with its own *schedule* of faults. A *finding*
-//! is a round that has failed in a new way. To *shrink* its schedule is to rerun the test with
+//! is a run that has failed in a new way. To *shrink* its schedule is to rerun the test with
 //! fewer faults. A *bundle* is a directory of evidence, and a *page* is the file that reports link
 //! to.
 
@@ -150,9 +150,10 @@ impl CampaignReporter {
 
 /// Names the cause of a finding, and its bundle.
 fn describe_finding(finding: &CampaignFinding) -> String {
+    let cause = finding.describe_cause();
     match &finding.bundle {
-        Some(page) => format!("{}; its bundle: {}", finding.headline, page.display()),
-        None => finding.headline.clone(),
+        Some(page) => format!("{cause}; its bundle: {}", page.display()),
+        None => cause,
     }
 }
 
@@ -168,14 +169,12 @@ fn final_lines(campaign: &Campaign, summary_note: Option<String>) -> Vec<String>
     if campaign.faults > 0 {
         lines.push(campaign.coverage_line());
     }
-    if campaign.state == CampaignState::Stopped {
-        for finding in &campaign.findings {
-            lines.push(format!(
-                "the finding of round {}: {}",
-                finding.round,
-                describe_finding(finding)
-            ));
-        }
+    for finding in &campaign.findings {
+        lines.push(format!(
+            "the finding of {}: {}",
+            finding.describe_run(),
+            describe_finding(finding)
+        ));
     }
     lines
 }
@@ -242,12 +241,12 @@ impl TrackedCampaign {
         let mut lines = Vec::new();
         for (index, (finding, held)) in findings.iter_mut().zip(&mut self.findings).enumerate() {
             finding.bundle = held.page.clone();
-            let round = finding.round;
+            let run = finding.describe_run();
 
             let previous = self.last.findings.get(index);
             if previous.is_none() {
                 lines.push(format!(
-                    "round {round} of the campaign has a new finding: {}",
+                    "{run} of the campaign has a new finding: {}",
                     describe_finding(finding)
                 ));
             }
@@ -259,10 +258,7 @@ impl TrackedCampaign {
                 // schedule of that moment.
                 finding.shrunk = previous.shrunk.clone();
             } else if let Some(shrunk) = finding.final_shrunk_schedule() {
-                lines.push(format!(
-                    "the finding of round {round}: {}",
-                    shrunk.summary()
-                ));
+                lines.push(format!("the finding of {run}: {}", shrunk.summary()));
                 if let Some(result) = &mut held.result {
                     let line = add_shrunk_schedule(result, shrunk);
                     lines.extend(line);

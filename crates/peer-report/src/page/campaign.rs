@@ -67,15 +67,15 @@ fn render_findings(campaign: &Campaign) -> String {
 }
 
 fn render_finding(finding: &CampaignFinding) -> String {
-    let headline = escape_html(&finding.headline);
+    let headline = escape_html(&finding.describe_cause());
     let failures = count_with_noun(finding.count, "failure");
-    let round = finding.round;
+    let run = finding.describe_run();
     let after = format_whole_seconds(finding.after);
     let report_link = link_into_bundle(finding, FILE_NAME, "report");
     let shrunk = render_shrunk_schedule(finding);
     format!(
         "<div class=\"card blamed finding\"><pre class=\"failed\">{headline}</pre>\
-         <p class=\"row\"><span>{failures}, first in round {round} after {after}</span>\
+         <p class=\"row\"><span>{failures}, first in {run} after {after}</span>\
          {report_link}{shrunk}</div>\n"
     )
 }

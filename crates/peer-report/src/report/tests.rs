@@ -187,6 +187,7 @@ fn only_a_backtrace_that_the_message_repeats_is_dropped() {
 fn the_panic_in_a_forbidden_warning_is_a_reported_one() {
     let mut report = failed();
     let problem = Problem::Warned {
+        is_about_pass: false,
         lines: Vec::new(),
         hint: String::new(),
         locations: vec![location(8)],

@@ -114,6 +114,8 @@ impl Probe {
 pub(crate) struct ShrinkJob {
     pub(crate) schedule: Schedule,
     pub(crate) is_probe: bool,
+    /// An estimate of the time for which the nemesis plays the schedule.
+    pub(crate) expected_time: Duration,
     /// The number of this run among the probes of its candidate, or among the measurements. It
     /// begins at 1.
     number: usize,
@@ -121,6 +123,21 @@ pub(crate) struct ShrinkJob {
 }
 
 impl ShrinkJob {
+    /// Whether the schedule plays its faults more than once.
+    pub(crate) fn is_repeated(&self) -> bool {
+        self.schedule.repeat.is_some_and(|passes| passes > 1)
+    }
+
+    /// Returns a schedule with the same timing of the clients, which only waits for `time`.
+    pub(crate) fn schedule_without_faults(&self, time: Duration) -> Schedule {
+        Schedule {
+            steps: Vec::new(),
+            rest: time,
+            repeat: None,
+            ..self.schedule
+        }
+    }
+
     /// Describes the run for a line of progress.
     pub(crate) fn label(&self) -> String {
         let faults = self.schedule.short_description();
@@ -211,6 +228,7 @@ impl Shrinker {
             return Some(ShrinkJob {
                 schedule: self.schedule_for(&probe.candidate, passes),
                 is_probe: true,
+                expected_time: self.time_of_pass(&probe.candidate) * passes,
                 number: probe.earlier_probes + 1,
                 candidate: probe.candidate,
             });
@@ -222,6 +240,7 @@ impl Shrinker {
         Some(ShrinkJob {
             schedule: self.best_schedule(),
             is_probe: false,
+            expected_time: self.time_of_pass(&self.best) * self.measurements.passes,
             number: self.measurements.begun + 1,
             candidate: self.best.clone(),
         })
@@ -238,15 +257,15 @@ impl Shrinker {
     }
 
     /// Records how a job has ended. `time_left` is the time in which further runs may begin.
-    pub(crate) fn end_job(&mut self, job: ShrinkJob, outcome: JobOutcome, time_left: Duration) {
+    pub(crate) fn end_job(&mut self, job: &ShrinkJob, outcome: JobOutcome, time_left: Duration) {
         if job.is_probe {
             self.end_probe(job, outcome);
         } else {
-            self.end_measurement(&job, outcome, time_left);
+            self.end_measurement(job, outcome, time_left);
         }
     }
 
-    fn end_probe(&mut self, job: ShrinkJob, outcome: JobOutcome) {
+    fn end_probe(&mut self, job: &ShrinkJob, outcome: JobOutcome) {
         self.running_probes -= 1;
         let JobOutcome::Failed(suspects) = outcome else {
             return;
@@ -508,7 +527,7 @@ mod tests {
             } else {
                 JobOutcome::Passed
             };
-            search.end_job(job, outcome, Duration::MAX);
+            search.end_job(&job, outcome, Duration::MAX);
         }
     }
 
