@@ -5,7 +5,7 @@ use std::process::Command;
 use peer::history::{History, KeyValue, Verdict};
 use peer::prelude::*;
 use serde_json::{Value, json};
-use support::campaigns::{an_interrupt_leaves_the_summary, summary};
+use support::campaigns::{SHRINKING_DEADLINE, an_interrupt_leaves_the_summary, summary};
 use support::dumps::{bundles, dumping, remove_kept, text};
 use support::runs::start;
 use support::{Folder, Harness, run, says, test_name, until, without_harness};
@@ -188,4 +188,83 @@ async fn an_interrupt_names_a_finding_that_is_still_being_shrunk() {
         );
         ran.says(&["this schedule was not measured"]);
     }
+}
+
+#[peer_test]
+async fn a_frequent_anomaly_does_not_hide_a_rare_one_in_the_same_history() {
+    let folder = Folder::new();
+    let mut command = campaign(Harness::Main, &["two_anomalies"], "1h", &folder);
+    let ran = run(command.env("PEER_JOBS", "1").env("PEER_SHRINK", "off")).failed();
+    ran.says(&[
+        "2 findings in 4 failed rounds",
+        "no operation had written this value",
+    ]);
+
+    let (directory, summary) = summary(&folder).unwrap();
+    assert_eq!(failed_rounds(&summary, "key \"x\""), 3, "{summary}");
+    assert_eq!(summary["findings"][0]["anomaly"], "stale_read");
+    assert_eq!(summary["findings"][1]["anomaly"], "invented_value");
+    says(text(directory.join("index.html")), &["(invented value)"]);
+}
+
+#[peer_test(weight = 2)]
+async fn rounds_keep_a_slot_while_a_finding_is_shrunk() {
+    let folder = Folder::new();
+    let mut command = campaign(Harness::Main, &["hangs_while_shrinking"], "1h", &folder);
+    command.env("PEER_JOBS", "2").env("PEER_SEED", "7");
+    let run = start(command, &[], None);
+    until_summary("a second finding", &folder, |summary| {
+        summary["findings"][1].is_object()
+    })
+    .await;
+
+    run.terminate();
+    run.ended().says(&["the hunt went on"]);
+}
+
+#[peer_test]
+async fn another_defect_that_the_shrinker_meets_is_a_finding_but_a_missing_fault_is_not() {
+    let folder = Folder::new();
+    let subject = ["second_bug_while_shrinking"];
+    let mut command = campaign(Harness::Main, &subject, "1h", &folder);
+    command.env("PEER_JOBS", "1").env("PEER_SEED", "7");
+    let run = start(command, &[], None);
+
+    let are_both_shrunk = async || {
+        summary(&folder).is_some_and(|(_, summary)| {
+            let findings = &summary["findings"];
+            findings[0]["shrunk"].is_object() && findings[1]["shrunk"].is_object()
+        })
+    };
+    let shrinking = peer::eventually(SHRINKING_DEADLINE, are_both_shrunk);
+    shrinking.await.unwrap();
+    run.terminate();
+    let ran = run.ended();
+
+    let (directory, summary) = summary(&folder).unwrap();
+    let [first, second] = &summary["findings"].as_array().unwrap()[..] else {
+        panic!("{summary}")
+    };
+    says(&first["cause"], &["the data is lost"]);
+    says(&second["cause"], &["the core has stopped"]);
+    assert_eq!(second["while_shrinking"], 0);
+    assert_eq!(second["shrunk"]["complete"], true);
+    assert_eq!(summary["warnings"], json!([]));
+
+    let (_, last_lines) = ran
+        .stderr
+        .split_once("the campaign stopped after")
+        .expect(&ran.stderr);
+    says(last_lines, &["the finding of a run that shrank round 1: "]);
+    for page in ["index.html", "../../index.html"] {
+        says(text(directory.join(page)), &["the core has stopped"]);
+    }
+
+    let [_, (bundle, bundle_summary)] = bundles(&folder);
+    let schedule = bundle.join("shrunk.txt");
+    says(&bundle_summary["cause"], &["the core has stopped"]);
+    says(
+        &bundle_summary["rerun"],
+        &["PEER_SEED=7", schedule.to_str().unwrap()],
+    );
 }

@@ -14,7 +14,7 @@ use crate::ran::{Ran, says};
 use crate::runs::start;
 
 /// The deadline for all runs that shrink one finding.
-const SHRINKING_DEADLINE: Duration = Duration::from_secs(600);
+pub const SHRINKING_DEADLINE: Duration = Duration::from_secs(600);
 
 /// The directory and the content of the only summary so far.
 pub fn summary(folder: &Folder) -> Option<(PathBuf, Value)> {

@@ -6,6 +6,7 @@ use std::mem;
 use std::ops::Range;
 use std::panic::Location;
 use std::pin::pin;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use peer_base::util::{setting, variables};
@@ -402,6 +403,9 @@ impl<'a> Nemesis<'a> {
                 }
                 player_result = &mut playing => player_result.map_err(to_failure),
             };
+
+            let has_passed = &player.trial.has_nemesis_passed;
+            has_passed.store(result.is_ok(), Ordering::Relaxed);
 
             // For a `#[peer_test]`, the harness prints this line once the whole test has passed.
             if result.is_ok()

@@ -2,6 +2,7 @@
 //! the scope's test. That code says which schedule or seed to play. The nemesis and the histories
 //! record what has happened.
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -50,6 +51,8 @@ pub(crate) struct Trial {
     pub(crate) crash: OnceLock<JudgedIncident>,
     /// Set if the nemesis has returned an error for one of these reasons.
     pub(crate) nemesis_failure: OnceLock<NemesisFailure>,
+    /// Whether the nemesis and its workload have ended without an error.
+    pub(crate) has_nemesis_passed: AtomicBool,
     pub(crate) histories: Arc<Mutex<Vec<Arc<dyn AnyHistory>>>>,
     /// The seed of the workloads, once a client or the nemesis has needed it.
     pub(crate) seed: Arc<OnceLock<u64>>,

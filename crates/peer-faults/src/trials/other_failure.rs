@@ -90,14 +90,14 @@ impl OtherFailure {
     /// Finds the meaning of the failure with control runs, which begin only while `may_run` is true.
     ///
     /// The first one is as short as possible, in case the test needs more faults or more time. If
-    /// the failed run was a long one, the second takes as long, in case the test allows less time.
+    /// the failure may have needed time instead, the second takes as long as the failed run did.
     pub(super) fn run_controls(
         &self,
         context: &AttemptContext<'_>,
         may_run: impl Fn() -> bool,
     ) -> Meaning {
         let mut times = vec![self.job.schedule.rest];
-        if self.job.is_repeated() {
+        if self.job.is_repeated() || !self.run.has_nemesis_passed() {
             times.push(self.run.outcome.attempt.took);
         }
 
@@ -112,9 +112,8 @@ impl OtherFailure {
                 ..Trial::default()
             };
             let control = run_test(context, trial, RunMode::QuietAllowingIdleFaults);
+            let meaning = meaning_of_control(RunEnd::of(&self.run), RunEnd::of(&control));
             discard_outcome(control.outcome, context);
-
-            let meaning = meaning_of_control(&self.cause, &control.verdict, control.cause.as_ref());
             if meaning != Meaning::Defect {
                 return meaning;
             }
@@ -162,19 +161,37 @@ fn evident_meaning(cause: &FailureCause, facts: FailureFacts) -> Option<Meaning>
     }
 }
 
-/// Returns what one control run says about a failure with the cause `suspect`.
-fn meaning_of_control(
-    suspect: &FailureCause,
-    verdict: &TestVerdict,
-    cause: Option<&FailureCause>,
-) -> Meaning {
-    match cause {
-        None if verdict.is_ok() => Meaning::Defect,
-        // The code of the test has passed.
-        Some(FailureCause::Warned(_)) => Meaning::Defect,
-        Some(cause) if cause == suspect => Meaning::Artifact,
-        // The control run may have ended before it reached the line of the suspect.
-        _ => Meaning::Unclear,
+/// How far a run has come.
+#[derive(Clone, Copy)]
+struct RunEnd<'a> {
+    has_nemesis_passed: bool,
+    has_passed: bool,
+    cause: Option<&'a FailureCause>,
+}
+
+impl<'a> RunEnd<'a> {
+    fn of(run: &'a FinishedRun) -> Self {
+        Self {
+            has_nemesis_passed: run.has_nemesis_passed(),
+            has_passed: run.verdict.is_ok(),
+            cause: run.cause.as_ref(),
+        }
+    }
+}
+
+/// Returns what one control run says about the failure of `suspect`. To confirm a defect, it must
+/// have come further than that run.
+fn meaning_of_control(suspect: RunEnd<'_>, control: RunEnd<'_>) -> Meaning {
+    // Warnings fail a test only after its code has passed.
+    let has_passed = control.has_passed || matches!(control.cause, Some(FailureCause::Warned(_)));
+    let has_come_further = control.has_nemesis_passed && !suspect.has_nemesis_passed;
+
+    if control.cause == suspect.cause {
+        Meaning::Artifact
+    } else if has_passed || has_come_further {
+        Meaning::Defect
+    } else {
+        Meaning::Unclear
     }
 }
 
@@ -246,16 +263,43 @@ mod tests {
     }
 
     #[test]
-    fn only_a_control_run_that_passes_confirms_a_defect() {
-        let suspect = in_test(TestVerdict::Failed, 2, false);
-        let failed = |cause| meaning_of_control(&suspect, &TestVerdict::Failed, Some(&cause));
-        let ended = |verdict| meaning_of_control(&suspect, &verdict, None);
+    fn only_a_control_run_that_comes_further_confirms_a_defect() {
+        let [assertion, other_assertion] =
+            [1, 2].map(|line| in_test(TestVerdict::Failed, line, false));
+        let warned = FailureCause::Warned(String::new());
+        let after_nemesis = |cause| RunEnd {
+            has_nemesis_passed: true,
+            has_passed: false,
+            cause,
+        };
+        let in_nemesis = |cause| RunEnd {
+            has_nemesis_passed: false,
+            ..after_nemesis(cause)
+        };
+        let passed = RunEnd {
+            has_passed: true,
+            ..after_nemesis(None)
+        };
+        let interrupted = in_nemesis(None);
 
-        assert_eq!(ended(TestVerdict::Passed), Defect);
-        assert_eq!(failed(FailureCause::Warned(String::new())), Defect);
-        assert_eq!(failed(suspect.clone()), Artifact);
-        assert_eq!(failed(in_test(TestVerdict::Failed, 1, false)), Unclear);
-        assert_eq!(failed(FailureCause::Inconclusive), Unclear);
-        assert_eq!(ended(TestVerdict::Interrupted), Unclear);
+        for (control, for_late_suspect, for_early_suspect) in [
+            (passed, Defect, Defect),
+            (after_nemesis(Some(&warned)), Defect, Defect),
+            (after_nemesis(Some(&assertion)), Artifact, Artifact),
+            (after_nemesis(Some(&other_assertion)), Unclear, Defect),
+            (in_nemesis(Some(&other_assertion)), Unclear, Unclear),
+            (interrupted, Unclear, Unclear),
+        ] {
+            let suspects = [
+                after_nemesis(Some(&assertion)),
+                in_nemesis(Some(&assertion)),
+            ];
+            assert_eq!(
+                suspects.map(|suspect| meaning_of_control(suspect, control)),
+                [for_late_suspect, for_early_suspect],
+                "{:?}",
+                control.cause
+            );
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use peer_base::diag::history_evidence::OperationSpanKind;
@@ -129,6 +130,10 @@ fn judge_run(outcome: &AttemptOutcome, context: &AttemptContext<'_>, mode: RunMo
 }
 
 impl FinishedRun {
+    pub(super) fn has_nemesis_passed(&self) -> bool {
+        self.trial.has_nemesis_passed.load(Ordering::Relaxed)
+    }
+
     /// Returns the faults that may have caused this failure. If the checker has found wrong
     /// replies, the faults after the last of them cannot be the cause.
     pub(super) fn suspects(&self) -> Vec<Injection> {

@@ -77,7 +77,7 @@ mod tests {
         assert_eq!(run_in_one_slot(5, 5), (40, 40));
         assert_eq!(run_in_one_slot(100, 100), (40, 2));
         assert_eq!(run_in_one_slot(1, 20), (40, 10));
-        assert_eq!(run_in_one_slot(20, 1), (42, 180));
+        assert_eq!(run_in_one_slot(20, 1), (42, 186));
     }
 
     #[test]

@@ -200,7 +200,14 @@ impl ShrinkSession {
             }
             Some(cause) => {
                 other_cause = Some(cause.clone());
-                (JobOutcome::FailedOtherwise, "failed in another way")
+                // A check reports another anomaly only if the one that is being shrunk is missing
+                // or hidden. More passes may bring that one out, as they do after a pass.
+                let outcome = if findings.is_some() && cause.anomaly().is_some() {
+                    JobOutcome::Passed
+                } else {
+                    JobOutcome::FailedOtherwise
+                };
+                (outcome, "failed in another way")
             }
             None => (JobOutcome::Passed, "passed"),
         };
