@@ -12,7 +12,8 @@
 //! | `shrinking` | makes the runs that shrink the schedule of one failure |
 //! | `other_failure` | decides whether another failure of such a run shows a defect |
 //! | `attempt` | the entry point without `PEER_CAMPAIGN` |
-//! | `campaign` | the entry point with `PEER_CAMPAIGN`; it uses `tally`, `shrink_queue` and `shrink_share` |
+//! | `campaign` | the entry point with `PEER_CAMPAIGN`; it uses `tally` and `shrink_queue` |
+//! | `shrink_share` | limits how much of a campaign goes to shrinking |
 
 pub(crate) mod attempt;
 pub(crate) mod campaign;

@@ -14,12 +14,14 @@
 //! The module `search` looks for an order of the operations in this state machine.
 
 mod kinds;
+mod requests;
 
 use std::collections::{BTreeSet, HashMap};
 
-use serde::{Deserialize, Serialize};
-
 use self::kinds::KeyValueClassifier;
+pub use self::requests::KeyValueInput;
+use self::requests::KeyValueInput::{Append, Get, Put};
+use self::requests::value_of;
 use super::checker::{Budget, Checker, Clue, Finding, Op};
 use super::linearizable::{self, Classifier, KeyMachine};
 use super::numbering::Numbering;
@@ -54,34 +56,6 @@ const CACHED_APPEND_BYTES: usize = size_of::<[usize; 4]>();
 #[derive(Debug)]
 pub struct KeyValue(());
 
-/// A request to a [`KeyValue`] store. The reply to a get is `Some(value)`; the reply to a put or an
-/// append is `None`.
-///
-/// Needs the feature `faults`.
-///
-/// ```no_run
-/// # use peer::history::{History, KeyValue, KeyValueInput};
-/// let client = History::<KeyValue>::new().client(0);
-/// client
-///     .invoke("colour", KeyValueInput::Put("blue".into()))
-///     .ok(None);
-/// client
-///     .invoke("colour", KeyValueInput::Get)
-///     .ok(Some("blue".into()));
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum KeyValueInput {
-    /// Returns the value.
-    Get,
-    /// Replaces the value.
-    Put(String),
-    /// Adds to the end of the value.
-    Append(String),
-}
-
-use KeyValueInput::{Append, Get, Put};
-
 impl Checker for KeyValue {
     type Input = KeyValueInput;
     type Output = Option<String>;
@@ -106,17 +80,6 @@ impl Checker for KeyValue {
 
     fn check(operations: &[&Op<Self>], (): (), budget: Budget) -> Finding {
         linearizable::check(operations, KeyValueMachine::new(operations), budget)
-    }
-}
-
-/// Returns the string that an operation wrote or read. It is empty for a get without a reply.
-fn value_of(operation: &Op<KeyValue>) -> &str {
-    match &operation.input {
-        Put(value) | Append(value) => value,
-        Get => operation
-            .output()
-            .and_then(Option::as_deref)
-            .unwrap_or_default(),
     }
 }
 

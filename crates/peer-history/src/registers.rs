@@ -17,20 +17,24 @@
 //! The module `search` looks for an order of these actions in which each one is possible.
 
 mod kinds;
+mod requests;
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::hash::Hash;
 use std::marker::PhantomData;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 use self::kinds::RegisterClassifier;
+use self::requests::RegisterInput::{CompareAndSet, Delete, Read, Write};
+use self::requests::RegisterOutput::{Done, Empty, Mismatch, Value};
+use self::requests::{Contents, RegisterOp, compared_contents, written_contents};
+pub use self::requests::{RegisterInput, RegisterOutput};
 use super::checker::{Budget, Checker, Clue, Finding, Op};
 use super::linearizable::{self, Classifier, KeyMachine};
 use super::numbering::Numbering;
-use super::operation::Operation;
 use super::search::{ActionId, StateId, StateMachine};
 
 /// Checks that each key is a linearizable register, which starts empty.
@@ -54,41 +58,6 @@ use super::search::{ActionId, StateId, StateMachine};
 /// ```
 #[derive(Debug)]
 pub struct Registers<V>(PhantomData<V>);
-
-/// A request to one of the [`Registers`]. See `peer::history::Invocation` for an example.
-///
-/// Needs the feature `faults`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum RegisterInput<V> {
-    /// Returns the value.
-    Read,
-    /// Replaces the value.
-    Write(V),
-    /// Empties the register.
-    Delete,
-    /// Writes the second value if the register currently holds the first value.
-    CompareAndSet(Option<V>, V),
-}
-
-/// The reply to a [`RegisterInput`]. See `peer::history::Invocation` for an example.
-///
-/// Needs the feature `faults`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum RegisterOutput<V> {
-    /// A read returned this value.
-    Value(V),
-    /// A read found no value.
-    Empty,
-    /// A write, a delete or a compare-and-set took effect.
-    Done,
-    /// A compare-and-set found a value other than the expected one.
-    Mismatch,
-}
-
-use RegisterInput::{CompareAndSet, Delete, Read, Write};
-use RegisterOutput::{Done, Empty, Mismatch, Value};
 
 impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'static> Checker
     for Registers<V>
@@ -123,30 +92,6 @@ impl<V: Clone + Debug + Eq + Hash + Send + Serialize + DeserializeOwned + 'stati
 
     fn check(operations: &[&Op<Self>], (): (), budget: Budget) -> Finding {
         linearizable::check(operations, RegisterMachine::new(operations), budget)
-    }
-}
-
-type RegisterOp<V> = Operation<RegisterInput<V>, RegisterOutput<V>>;
-
-/// What a register holds. `None` is an empty register.
-type Contents<'a, V> = Option<&'a V>;
-
-/// Returns the contents that an operation read or expected.
-fn compared_contents<V>(operation: &RegisterOp<V>) -> Option<Contents<'_, V>> {
-    match (&operation.input, operation.output()) {
-        (Read, Some(Value(value))) => Some(Some(value)),
-        (Read, Some(Empty)) => Some(None),
-        (CompareAndSet(old, _), _) => Some(old.as_ref()),
-        _ => None,
-    }
-}
-
-/// Returns the contents that an operation tried to store.
-fn written_contents<V>(operation: &RegisterOp<V>) -> Option<Contents<'_, V>> {
-    match &operation.input {
-        Write(value) | CompareAndSet(_, value) => Some(Some(value)),
-        Delete => Some(None),
-        Read => None,
     }
 }
 

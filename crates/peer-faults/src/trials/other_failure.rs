@@ -1,8 +1,8 @@
 //! Decides whether a run of the shrinker that has failed with another cause shows a defect.
 //!
 //! The shrinker removes faults and repeats others, so its schedules are not what the test was
-//! written for. A correct system must still not crash, stall or give a wrong reply. But the test may
-//! assert that a fault has happened, or limit its own time. So a failure of the test's own code
+//! written for. A correct system must still not crash, stall or give a wrong reply. But the test
+//! may assert that a fault has happened, or limit its own time. So a failure of the test's own code
 //! needs *control runs*, which have no faults. If they pass, the faults have caused the failure.
 
 use peer_harness::run::nemesis::AttemptContext;
@@ -87,7 +87,7 @@ impl OtherFailure {
         evident_meaning(&self.cause, facts)
     }
 
-    /// Finds the meaning of the failure with control runs, which begin only while `may_run` is true.
+    /// Finds the meaning of the failure with control runs. None begins unless `may_run` is true.
     ///
     /// The first one is as short as possible, in case the test needs more faults or more time. If
     /// the failure may have needed time instead, the second takes as long as the failed run did.

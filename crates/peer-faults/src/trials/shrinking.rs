@@ -228,7 +228,7 @@ impl ShrinkSession {
         })
     }
 
-    /// Whether a run that has failed with the cause `seen` repeats the failure that is being shrunk.
+    /// Whether a failure with the cause `seen` repeats the one that is being shrunk.
     fn is_repetition(&self, seen: &FailureCause, findings: Option<&KnownCauses>) -> bool {
         match findings {
             Some(findings) => findings.is_repetition(&self.cause, seen),

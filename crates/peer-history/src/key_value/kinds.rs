@@ -7,16 +7,15 @@ use std::collections::{BTreeSet, HashMap};
 
 use peer_base::diag::violation_kind::ViolationKind;
 
-use super::KeyValueInput::{Append, Get, Put};
-use super::{KeyValue, value_of};
-use crate::checker::Op;
+use super::requests::KeyValueInput::{Append, Get, Put};
+use super::requests::{KeyValueOp, value_of};
 use crate::linearizable::{Classifier, EvidentViolation, MIN_FINAL_READS_FOR_LOSS};
 
 /// The operations of one key, with an index of the changes.
 pub(super) struct KeyValueClassifier<'a> {
-    operations: &'a [&'a Op<KeyValue>],
+    operations: &'a [&'a KeyValueOp],
     /// The puts and appends of each value, whatever their outcome.
-    changes: HashMap<&'a str, Vec<&'a Op<KeyValue>>>,
+    changes: HashMap<&'a str, Vec<&'a KeyValueOp>>,
     /// The lengths of those values, except zero.
     lengths: BTreeSet<usize>,
 }
@@ -37,7 +36,7 @@ struct Boundary {
 }
 
 impl<'a> KeyValueClassifier<'a> {
-    pub(super) fn new(operations: &'a [&'a Op<KeyValue>]) -> Self {
+    pub(super) fn new(operations: &'a [&'a KeyValueOp]) -> Self {
         let mut changes = HashMap::<_, Vec<_>>::new();
         for &operation in operations {
             let value = value_of(operation);
@@ -54,12 +53,12 @@ impl<'a> KeyValueClassifier<'a> {
         }
     }
 
-    fn changes_of(&self, value: &str) -> impl Iterator<Item = &'a Op<KeyValue>> {
+    fn changes_of(&self, value: &str) -> impl Iterator<Item = &'a KeyValueOp> {
         self.changes.get(value).into_iter().flatten().copied()
     }
 
     /// Splits `reply` into the values of the changes for which `counts` is true.
-    fn split(&self, reply: &'a str, counts: impl Fn(&Op<KeyValue>) -> bool) -> Split<'a> {
+    fn split(&self, reply: &'a str, counts: impl Fn(&KeyValueOp) -> bool) -> Split<'a> {
         let mut boundaries = vec![None; reply.len() + 1];
         boundaries[0] = Some(Boundary {
             previous: 0,
@@ -70,7 +69,7 @@ impl<'a> KeyValueClassifier<'a> {
             let Some(Boundary { is_ambiguous, .. }) = boundaries[start] else {
                 continue;
             };
-            let fits = |change: &Op<KeyValue>| {
+            let fits = |change: &KeyValueOp| {
                 counts(change) && (start == 0 || matches!(change.input, Append(_)))
             };
 
@@ -103,8 +102,8 @@ impl<'a> KeyValueClassifier<'a> {
     }
 
     /// Whether the reply to `get` lacks `change`, although no put can have replaced its value.
-    fn misses(&self, get: &Op<KeyValue>, change: &Op<KeyValue>) -> bool {
-        let may_replace_it = |other: &&Op<KeyValue>| {
+    fn misses(&self, get: &KeyValueOp, change: &KeyValueOp) -> bool {
+        let may_replace_it = |other: &&KeyValueOp| {
             matches!(other.input, Put(_))
                 && other.input != change.input
                 && !other.precedes(change)
@@ -115,14 +114,14 @@ impl<'a> KeyValueClassifier<'a> {
             && !self.operations.iter().any(may_replace_it)
     }
 
-    fn successful_gets(&self) -> impl Iterator<Item = &'a Op<KeyValue>> {
+    fn successful_gets(&self) -> impl Iterator<Item = &'a KeyValueOp> {
         let operations = self.operations.iter().copied();
         operations.filter(|operation| operation.input == Get && operation.is_ok())
     }
 
     /// Whether the store has gone on without `change`. That is so if a reply without it has a later
     /// append, or if the final reads agree that it is missing.
-    fn is_lost(&self, change: &Op<KeyValue>) -> bool {
+    fn is_lost(&self, change: &KeyValueOp) -> bool {
         let later_appends: Vec<&str> = self
             .operations
             .iter()
@@ -148,8 +147,8 @@ impl Classifier for KeyValueClassifier<'_> {
             return None;
         }
         let reply = value_of(get);
-        let is_in_time = |change: &Op<KeyValue>| change.begin <= get.end;
-        let may_be_visible = |change: &Op<KeyValue>| is_in_time(change) && !change.has_failed();
+        let is_in_time = |change: &KeyValueOp| change.begin <= get.end;
+        let may_be_visible = |change: &KeyValueOp| is_in_time(change) && !change.has_failed();
 
         let kind = match self.split(reply, may_be_visible) {
             Split::Impossible => match self.split(reply, is_in_time) {

@@ -5,9 +5,9 @@ use std::hash::Hash;
 
 use peer_base::diag::violation_kind::ViolationKind;
 
-use super::RegisterInput::CompareAndSet;
-use super::RegisterOutput::{Done, Mismatch};
-use super::{Contents, RegisterOp, compared_contents, written_contents};
+use super::requests::RegisterInput::CompareAndSet;
+use super::requests::RegisterOutput::{Done, Mismatch};
+use super::requests::{Contents, RegisterOp, compared_contents, written_contents};
 use crate::checker::Clue;
 use crate::linearizable::{Classifier, EvidentViolation, MIN_FINAL_READS_FOR_LOSS};
 

@@ -20,8 +20,8 @@ impl CampaignRunner<'_> {
     /// Counts a failure, and reports it if its cause is new. Its bundle is written before the
     /// shrinking, which an interrupt may end.
     ///
-    /// For the run of a job, `while_shrinking` is the index of its finding, and `round` is the round
-    /// of that finding.
+    /// For the run of a job, `while_shrinking` is the index of its finding, and `round` is the
+    /// round of that finding.
     pub(super) fn record_failure(
         &self,
         mut run: FinishedRun,
