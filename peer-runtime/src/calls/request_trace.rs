@@ -162,7 +162,11 @@ mod tests {
     #[test]
     fn only_a_request_that_is_a_call_provably_never_began() {
         assert_eq!(progress_of(UnsentCall), NeverBegan);
-        assert_eq!(progress_of(async { UnsentCall.await }), SeemsUnsent);
+        let in_a_helper = async {
+            let call = UnsentCall;
+            call.await;
+        };
+        assert_eq!(progress_of(in_a_helper), SeemsUnsent);
         assert_eq!(progress_of(async {}), MayHaveBegun);
     }
 

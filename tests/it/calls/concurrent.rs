@@ -35,13 +35,17 @@ async fn an_exclusive_call_takes_its_turn_among_concurrent_ones(nodes: Nodes) ->
         .hold((), async |()| Ok(RefCell::new(Vec::new())))
         .await?;
     let slow = log.with_ref((), async |log, ()| {
-        tokio::time::sleep(SHORT).await;
+        mailbox::<()>("go").recv_within(DEADLINE).await.unwrap();
         log.borrow_mut().push(1);
     });
     let exclusive = log.with((), async |log, ()| log.get_mut().push(2));
     let last = log.with_ref((), async |log, ()| log.borrow().clone());
+    let end_slow = async {
+        nodes[0].send("go", ());
+        Ok(())
+    };
 
-    let ((), (), seen) = tokio::try_join!(slow, exclusive, last)?;
+    let ((), (), seen, ()) = tokio::try_join!(slow, exclusive, last, end_slow)?;
     assert_eq!(seen, [1, 2]);
     Ok(())
 }
