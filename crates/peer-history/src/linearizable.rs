@@ -15,6 +15,10 @@ const MAX_CONCURRENT_CLUES: usize = 3;
 /// So many final reads must agree before a write counts as lost. A single one may be stale.
 pub(super) const MIN_FINAL_READS_FOR_LOSS: usize = 2;
 
+/// Telling a stale read from a lost write takes quadratic time. So on a key with more operations than
+/// this, a wrong reply whose violation is not evident gets the vague kind.
+const MAX_CLASSIFIED_OPERATIONS: usize = 5000;
+
 /// A state machine for the operations of one key. Its methods identify operations by index.
 pub(super) trait KeyMachine: StateMachine {
     /// Whether the operation leaves the state unchanged whenever its reply is correct.
@@ -105,9 +109,11 @@ fn explain_failed_search<I, O>(
     };
 
     let classifier = machine.classifier();
-    let violation = classifier
-        .find_evident_violation(wrong)
-        .unwrap_or_else(|| classifier.classify(wrong).into());
+    let violation = match classifier.find_evident_violation(wrong) {
+        Some(violation) => violation,
+        None if operations.len() > MAX_CLASSIFIED_OPERATIONS => ViolationKind::StaleOrLost.into(),
+        None => classifier.classify(wrong).into(),
+    };
 
     explain(wrong, violation).unless_passed_over(budget.passed_over, || {
         (0..operations.len())

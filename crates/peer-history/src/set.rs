@@ -228,7 +228,14 @@ where
             operation: read.operation,
             elements: read.elements.iter().collect(),
         });
-        let durability = Durability::new(self.operations, "elements", &self.adds, reads.collect());
+        // A read of an aborted add is a violation of its own, and that element cannot be lost.
+        let adds: Vec<_> = self
+            .adds
+            .iter()
+            .filter(|add| !self.operations[add.operation].has_failed())
+            .map(|&Addition { operation, element }| Addition { operation, element })
+            .collect();
+        let durability = Durability::new(self.operations, "elements", &adds, reads.collect());
 
         durability.check(is_cut_short).unwrap_or_else(|| {
             durability::undecided_without_read::<Set<T>>(

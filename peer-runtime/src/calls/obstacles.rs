@@ -56,6 +56,7 @@ pub async fn find_obstacles(peer: &Arc<PeerHandle>, period: Duration) -> Vec<Obs
         .map(|call| Unanswered {
             name: call.name,
             first_sent_at: now - call.elapsed,
+            last_sent_at: now - call.elapsed,
             last_given_up_at: now,
             waited_for: call.waits_for,
         });
@@ -104,12 +105,12 @@ impl fmt::Display for Obstacle {
                 keeps_object,
             } => {
                 let time = format_tenths(*time);
-                write!(f, "the call to {call} has had no reply for {time}")?;
-                if let Some(place) = place {
-                    write!(f, "; it waits {place}")?;
-                }
+                write!(f, "no call to {call} has had a reply for {time}")?;
                 if *keeps_object {
                     f.write_str("; later calls wait for its object")?;
+                }
+                if let Some(place) = place {
+                    write!(f, "; it waits {place}")?;
                 }
                 Ok(())
             }

@@ -323,6 +323,7 @@ impl UntypedCall {
         link.unanswered.record_given_up(Unanswered {
             name: self.name.clone(),
             first_sent_at: at,
+            last_sent_at: at,
             last_given_up_at: Instant::now(),
             waited_for: link.calls.waits_for(seq),
         });

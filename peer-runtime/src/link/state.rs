@@ -68,7 +68,7 @@ impl ControlLink {
             if name.is_shared && is_recent && !is_listed {
                 calls.push(CallInFlight {
                     name,
-                    elapsed: unanswered.last_given_up_at - unanswered.first_sent_at,
+                    elapsed: unanswered.last_given_up_at - unanswered.last_sent_at,
                     has_caller: false,
                     is_awaited_by_library: false,
                     waits_for: unanswered.waited_for,

@@ -20,6 +20,7 @@ pub(crate) struct UnansweredCalls(Mutex<BTreeMap<Arc<str>, Unanswered>>);
 pub(crate) struct Unanswered {
     pub(crate) name: CallName,
     pub(crate) first_sent_at: Instant,
+    pub(crate) last_sent_at: Instant,
     pub(crate) last_given_up_at: Instant,
     /// The call that has kept the last of these calls from its object.
     pub(crate) waited_for: Option<CallName>,
@@ -71,6 +72,7 @@ mod tests {
             calls.record_given_up(Unanswered {
                 name: write.clone(),
                 first_sent_at: at(sent),
+                last_sent_at: at(sent),
                 last_given_up_at: at(sent + 1),
                 waited_for: None,
             });

@@ -238,7 +238,7 @@ async fn a_panic_of_the_start_function_fails_the_restart(nodes: Nodes) -> peer::
     let _store = nodes[0].hold((), start).await?;
     let failure = play(&nodes, KILL).await.unwrap_err();
     let line = format!("objects.rs:{FAILING_LINE}:");
-    says(failure, &[KILL, "a gap in the log", &line]);
+    says(failure, &[KILL, "a gap in the log", &line, "come back"]);
     Ok(())
 }
 

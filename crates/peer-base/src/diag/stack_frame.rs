@@ -116,7 +116,8 @@ impl StackFrame {
 fn is_in_user_crate(function: &str, is_dependency: impl Fn(&str) -> bool) -> bool {
     let path = function
         .trim_start_matches(['<', '&'])
-        .trim_start_matches("mut ");
+        .trim_start_matches("mut ")
+        .trim_start_matches('<');
     let Some((first_segment, _)) = path.split_once("::") else {
         return false;
     };
@@ -306,5 +307,16 @@ mod tests {
         std::fs::write(root.join("third/axum/.cargo-checksum.json"), "{}").unwrap();
         assert!(!is_users());
         std::fs::remove_dir_all(root).unwrap();
+    }
+
+    #[test]
+    fn a_closure_of_a_method_belongs_to_the_crate_of_its_type() {
+        let is_users = |type_name: &str| {
+            let closure = format!("<{type_name}>::probe::{{closure#0}}");
+            let function = format!("<&mut {closure} as core::ops::function::FnMut<()>>::call_mut");
+            is_in_user_crate(&function, |_| false)
+        };
+        assert!(is_users("kv::Store"));
+        assert!(!is_users("peer_node::node::async_call::RunningCalls"));
     }
 }

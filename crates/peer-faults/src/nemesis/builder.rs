@@ -139,7 +139,7 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 ///   fault ends, a node takes a [role](Self::role), or a client succeeds after a long series of
 ///   errors. After such a change, each client returns to the keys of the last acknowledged writes
 ///   for 12 of its next [keys](crate::history::Client::key). It also skips its rest after up to 20
-///   errors in a row, after a change and after a success. All clients rest as usual while fewer
+///   errors in a row, after a change and after a success. No client skips its rest while fewer
 ///   than a quarter of the requests of some kind have succeeded.
 /// - It gives the cluster time to recover after about 5 s of overlapping faults. Unless the test
 ///   itself has several lanes, it also does so between any two faults that the cluster might not

@@ -275,8 +275,12 @@ impl<'a> Player<'a> {
         crash: Option<JudgedIncident>,
         evidence: &FaultEvidence<'_>,
     ) -> Result<(), Error> {
-        // If the crash made a restart fail, prefer the restart error, which has more detail.
-        let has_failed_restart = outcome.faults.as_ref().is_err_and(Error::is_boot_failed);
+        // If the crash made a restart fail, prefer the restart error, which has more detail. Only
+        // the function that brings an object back can make a fault fail with a panic.
+        let has_failed_restart = outcome
+            .faults
+            .as_ref()
+            .is_err_and(|error| error.is_boot_failed() || error.is_panic());
         if let Some(crash) = crash
             && !has_failed_restart
         {

@@ -5,6 +5,7 @@
 //! may assert that a fault has happened, or limit its own time. So a failure of the test's own code
 //! needs *control runs*, which have no faults. If they pass, the faults have caused the failure.
 
+use peer_base::diag::violation_kind::ViolationKind;
 use peer_harness::run::nemesis::AttemptContext;
 use peer_report::problem::Problem;
 use peer_report::verdict::TestVerdict;
@@ -58,6 +59,7 @@ pub(super) enum Meaning {
 #[derive(Clone, Copy, Default)]
 struct FailureFacts {
     nemesis_failure: Option<NemesisFailure>,
+    has_nemesis_passed: bool,
     /// Whether the test has got the error of a node's panic, crash or failed boot.
     is_node_failure: bool,
     /// Whether strict mode has only objected that the run proves too little.
@@ -72,6 +74,7 @@ impl OtherFailure {
         let problem = self.run.outcome.attempt.problem.as_ref();
         let facts = FailureFacts {
             nemesis_failure: self.run.trial.nemesis_failure.get().copied(),
+            has_nemesis_passed: self.run.has_nemesis_passed(),
             is_node_failure: problem
                 .and_then(Problem::library_error)
                 .is_some_and(|error| error.is_node_failure),
@@ -91,13 +94,15 @@ impl OtherFailure {
     ///
     /// The first one is as short as possible, in case the test needs more faults or more time. If
     /// the failure may have needed time instead, the second takes as long as the failed run did.
+    /// That would prove nothing after a time-out, because any run of that length times out.
     pub(super) fn run_controls(
         &self,
         context: &AttemptContext<'_>,
         may_run: impl Fn() -> bool,
     ) -> Meaning {
         let mut times = vec![self.job.schedule.rest];
-        if self.job.is_repeated() || !self.run.has_nemesis_passed() {
+        let may_need_time = self.job.is_repeated() || !self.run.has_nemesis_passed();
+        if may_need_time && !matches!(self.run.verdict, TestVerdict::TimedOut(_)) {
             times.push(self.run.outcome.attempt.took);
         }
 
@@ -139,6 +144,12 @@ fn evident_meaning(cause: &FailureCause, facts: FailureFacts) -> Option<Meaning>
     let (verdict, is_timeout) = match cause {
         FailureCause::Inconclusive => return Some(Meaning::Artifact),
         FailureCause::Warned(_) if facts.is_about_pass => return Some(Meaning::Artifact),
+        // The test's own assertions may also be in a node, or in a rule for its history.
+        FailureCause::InNode(_) if facts.has_nemesis_passed => return None,
+        FailureCause::InvalidHistory {
+            kind: ViolationKind::CustomRule,
+            ..
+        } => return None,
         FailureCause::InNode(_)
         | FailureCause::Exit(_)
         | FailureCause::InvalidHistory { .. }
@@ -220,8 +231,14 @@ mod tests {
         let no_boot = in_test(TestVerdict::Infrastructure, 1, false);
         let exit = FailureCause::Exit("status 1".to_owned());
         let warned = FailureCause::Warned(String::new());
+        let in_node = FailureCause::InNode(Location::parse("node.rs:1").unwrap());
+        let invalid = |kind| FailureCause::InvalidHistory { kind, rule: None };
 
         let plain = FailureFacts::default();
+        let after_nemesis = FailureFacts {
+            has_nemesis_passed: true,
+            ..plain
+        };
         let overlong = FailureFacts {
             may_be_overlong: true,
             ..plain
@@ -253,6 +270,14 @@ mod tests {
                 Some(Artifact),
             ),
             (&no_boot, failed_restart, Some(Unclear)),
+            (&in_node, plain, Some(Defect)),
+            (
+                &invalid(ViolationKind::LostWrite),
+                after_nemesis,
+                Some(Defect),
+            ),
+            (&in_node, after_nemesis, None),
+            (&invalid(ViolationKind::CustomRule), after_nemesis, None),
             (&assertion, plain, None),
             (&assertion, noticed(NemesisFailure::Stall), None),
             (&expired_wait, plain, None),

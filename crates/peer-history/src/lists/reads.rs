@@ -277,6 +277,10 @@ impl ReadChecker<'_, '_> {
                 continue;
             }
             let writer = append.transaction;
+            // A read of an aborted append is an anomaly of its own, and that value cannot be lost.
+            if self.versions.transactions[writer].has_failed() {
+                continue;
+            }
             let Some(witness) = self.versions.witnesses[writer] else {
                 continue;
             };

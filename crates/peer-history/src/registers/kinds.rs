@@ -1,6 +1,6 @@
 //! Finds the kind of a wrong reply of a register.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
 
 use peer_base::diag::violation_kind::ViolationKind;
@@ -60,21 +60,32 @@ impl<'a, V: Eq + Hash> RegisterClassifier<'a, V> {
     }
 
     /// Returns the operations that tried to store `contents`, and began before `observer` ended.
-    fn attempts(&self, contents: Contents<'a, V>, observer: usize) -> Vec<&'a RegisterOp<V>> {
+    fn attempts(
+        &self,
+        contents: Contents<'a, V>,
+        observer: usize,
+    ) -> impl Iterator<Item = &'a RegisterOp<V>> {
         let end = self.operations[observer].end;
         let writers = self.writers.get(&contents).into_iter().flatten();
         writers
-            .filter(|writer| **writer != observer)
+            .filter(move |writer| **writer != observer)
             .map(|writer| self.operations[*writer])
-            .filter(|writer| writer.begin <= end)
-            .collect()
+            .filter(move |writer| writer.begin <= end)
     }
 
     /// Returns the operations from which `observer` may have got `contents`.
-    fn sources(&self, contents: Contents<'a, V>, observer: usize) -> Vec<&'a RegisterOp<V>> {
-        let mut sources = self.attempts(contents, observer);
-        sources.retain(|source| may_have_written(source));
-        sources
+    fn sources(
+        &self,
+        contents: Contents<'a, V>,
+        observer: usize,
+    ) -> impl Iterator<Item = &'a RegisterOp<V>> {
+        self.attempts(contents, observer)
+            .filter(|source| may_have_written(source))
+    }
+
+    /// Returns 0 or 1 if `observer` has so many sources of `contents`, and 2 if it has more.
+    fn count_sources(&self, contents: Contents<'a, V>, observer: usize) -> usize {
+        self.sources(contents, observer).take(2).count()
     }
 
     fn observers_of(&self, contents: Contents<'a, V>) -> &[usize] {
@@ -101,7 +112,7 @@ impl<'a, V: Eq + Hash> RegisterClassifier<'a, V> {
 
     /// Returns the acknowledged writes that had certainly replaced `contents` before `wrong` began.
     fn missed_writes(&self, contents: Contents<'a, V>, wrong: usize) -> Vec<&'a RegisterOp<V>> {
-        let sources = self.sources(contents, wrong);
+        let sources: Vec<_> = self.sources(contents, wrong).collect();
         let writes = self.operations.iter().copied().filter(|operation| {
             written_contents(operation).is_some() && may_have_written(operation)
         });
@@ -111,14 +122,11 @@ impl<'a, V: Eq + Hash> RegisterClassifier<'a, V> {
             .collect()
     }
 
-    /// Whether an operation after `wrong` saw what only `write` can have stored.
-    fn is_seen_after(&self, write: &'a RegisterOp<V>, wrong: usize) -> bool {
-        let Some(contents) = written_contents(write) else {
-            return false;
-        };
+    /// Whether an operation after `wrong` saw `contents`, which only one write can have stored.
+    fn is_seen_after(&self, contents: Contents<'a, V>, wrong: usize) -> bool {
         self.observers_of(contents).iter().any(|&observer| {
             self.operations[wrong].precedes(self.operations[observer])
-                && self.sources(contents, observer).len() == 1
+                && self.count_sources(contents, observer) == 1
         })
     }
 
@@ -128,9 +136,9 @@ impl<'a, V: Eq + Hash> RegisterClassifier<'a, V> {
         let mut final_reads = 0;
         for &index in self.observers_of(contents) {
             let observer = self.operations[index];
-            let sources = self.sources(contents, index);
+            let mut sources = self.sources(contents, index);
             let is_outdated =
-                write.precedes(observer) && sources.iter().all(|source| source.precedes(write));
+                write.precedes(observer) && sources.all(|source| source.precedes(write));
             if !is_outdated {
                 continue;
             }
@@ -156,10 +164,10 @@ impl<V: Eq + Hash> Classifier for RegisterClassifier<'_, V> {
         let contents = observed_contents(self.operations[operation])?;
         // A register starts empty, so those contents need no write.
         let times_stored =
-            self.sources(contents, operation).len() + usize::from(contents.is_none());
+            self.count_sources(contents, operation) + usize::from(contents.is_none());
 
         match times_stored {
-            0 if self.attempts(contents, operation).is_empty() => {
+            0 if self.attempts(contents, operation).next().is_none() => {
                 Some(ViolationKind::InventedValue.into())
             }
             0 => Some(ViolationKind::AbortedValue.into()),
@@ -187,7 +195,14 @@ impl<V: Eq + Hash> Classifier for RegisterClassifier<'_, V> {
         }
 
         let missed = self.missed_writes(contents, wrong);
-        if missed.iter().any(|write| self.is_seen_after(write, wrong)) {
+        let missed_contents: HashSet<_> = missed
+            .iter()
+            .filter_map(|write| written_contents(write))
+            .collect();
+        if missed_contents
+            .into_iter()
+            .any(|contents| self.is_seen_after(contents, wrong))
+        {
             return ViolationKind::StaleRead;
         }
         match missed.first() {

@@ -173,6 +173,42 @@ fn a_known_invention_hides_no_loss_of_a_set() {
 }
 
 #[test]
+fn an_aborted_value_that_disappears_is_no_loss() {
+    let set = sequence([
+        (SetInput::Add(1), failed()),
+        (SetInput::Read, Ok(vec![1])),
+        (SetInput::Read, Ok(vec![])),
+    ]);
+    assert_eq!(kind_after::<Set<u8>>(&set, &[AbortedValue]), AbortedValue);
+
+    let read = |list| (vec![Step::Read("x".to_owned())], Ok(vec![list]));
+    let mut lists = sequence([
+        (vec![Step::Append("x".to_owned(), 1)], failed()),
+        read(vec![1]),
+        read(vec![]),
+    ]);
+    lists[2].is_final = true;
+    assert_eq!(kind_after::<Lists>(&lists, &[AbortedValue]), AbortedValue);
+}
+
+#[test]
+fn a_long_history_with_few_values_gets_a_kind() {
+    for rounds in [2000, 3000] {
+        let mut steps = Vec::new();
+        for round in 0..rounds {
+            let value = [1, 2, 3, 4, 5][round % 5];
+            let reply = if round == rounds / 2 {
+                Empty
+            } else {
+                Value(value)
+            };
+            steps.extend([(Write(value), Ok(Done)), (Read, Ok(reply))]);
+        }
+        assert_eq!(kind::<Numbers>(&sequence(steps)), StaleOrLost);
+    }
+}
+
+#[test]
 fn a_known_anomaly_of_transactions_hides_no_independent_one() {
     let read = |key: &str, list| (vec![Step::Read(key.to_owned())], Ok(vec![list]));
     let history = sequence([

@@ -140,6 +140,9 @@ impl CampaignRunner<'_> {
         if self.refuted_causes.lock().contains(&failure.cause) {
             return Meaning::Artifact;
         }
+        if self.unclear_causes.lock().contains(&failure.cause) {
+            return Meaning::Unclear;
+        }
 
         let may_run = || !self.is_stopped() && !self.time_left_for_jobs().is_zero();
         let meaning = failure.run_controls(self.context(), may_run);
