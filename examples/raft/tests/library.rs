@@ -25,7 +25,8 @@ async fn the_library_is_linearizable(nodes: Nodes) -> peer::Result {
     let workload = history.clients(3, async |client| {
         read(client.clone(), &client.key()).await;
 
-        let (replica, key, value) = (&replicas[client.rank()], client.key(), client.unique());
+        let replica = &replicas[client.rank()];
+        let (key, value) = (client.key(), client.unique());
         let put = replica.with_ref((key.clone(), value), async |replica, (key, value)| {
             replica.put(&key, value).await
         });

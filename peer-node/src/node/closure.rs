@@ -159,7 +159,8 @@ impl ClosureCall<'_> {
         thread.run(move || {
             let call = RUNNING_CALLS.with(|calls| calls.add(name, create_future()));
             if when_given_up == WhenGivenUp::Cancel {
-                let (lease, call) = (Arc::clone(&lease), Arc::clone(&call));
+                let lease = Arc::clone(&lease);
+                let call = Arc::clone(&call);
                 cancellation::register(reply_to.seq, Box::new(move || cancel(&lease, &call)));
             }
             tokio::task::spawn_local(run_to_end(reply_to, lease, call));

@@ -20,6 +20,7 @@ use peer_base::util::timeouts::{CALL_TIMEOUT, Deadline};
 use peer_node::api::value;
 use peer_node::diag::error::{DetailedKind, Error};
 use peer_node::diag::panic::runtime_hint;
+use peer_node::protocol::wire::closure::ObjectId;
 use peer_node::protocol::wire::message::{self, CallRefusal, ToPeer};
 use tokio::sync::oneshot;
 
@@ -328,16 +329,24 @@ impl UntypedCall {
             waited_for: link.calls.waits_for(seq),
         });
 
-        let Some(id) = self.name.object.filter(|_| self.name.is_shared) else {
-            return;
-        };
-        let queued_frame = self.queued_frame.as_ref();
-        if queued_frame.is_some_and(|frame| frame.lock().take().is_some()) {
+        if self.name.is_shared
+            && let Some(id) = self.name.object
+        {
+            self.cancel(seq, id);
+        }
+    }
+
+    fn cancel(&self, seq: u64, id: ObjectId) {
+        let unsent_frame = self
+            .queued_frame
+            .as_ref()
+            .and_then(|frame| frame.lock().take());
+        if unsent_frame.is_some() {
             connection::end_cancelled_call(&self.peer, seq);
         } else {
             // If the send fails, the call has ended with its process.
-            link.outbox
-                .send(&message::to_frame(&ToPeer::Cancel { seq, id }));
+            let request = ToPeer::Cancel { seq, id };
+            self.peer.link.outbox.send(&message::to_frame(&request));
         }
     }
 
