@@ -14,7 +14,9 @@ use peer_node::diag::panic::RemotePanic;
 use peer_node::protocol::wire::message::{self, ToPeer, WaitingFunction};
 use tokio::sync::oneshot;
 
-use crate::link::pending_calls::{CallAnswer, CallName, CallerKind, INTERNAL_QUERY};
+use crate::link::pending_calls::{
+    CallAnswer, CallName, CallerKind, INTERNAL_QUERY, ReceivedAnswer,
+};
 use crate::options::peer_kind::Dialect;
 use crate::os::stack_copy::ProcessStackCopy;
 use crate::state::incarnation::Incarnation;
@@ -96,23 +98,51 @@ pub(crate) fn is_panic_caught(peer: &Incarnation, location: &str, deadline: Dead
     !reply.is_empty()
 }
 
+/// Waits until the origin has handled all that the peer has written to its control connection so far.
+/// Returns at once if the peer cannot be asked.
+pub(crate) async fn round_trip(peer: &Incarnation, deadline: Deadline) {
+    // Any answer follows what the node has written before. This query costs it next to nothing.
+    let query = |seq| ToPeer::IsCaught { seq, location: "" };
+    if let Some(answer) = send_query(peer, deadline, &query) {
+        // Only the arrival of the answer matters.
+        let _ = answer.await;
+    }
+}
+
 /// Sends a query to the peer and returns the reply. The result is empty if the peer does not answer
-/// or is not a Rust node. The wait does not use tokio, because this function may block a runtime
-/// thread. `build_query` receives the sequence number for the query.
-///
-/// A node that a pause or a signal has suspended, or that speaks the legacy protocol, is not asked.
+/// or cannot be asked. The wait does not use tokio, because this function may block a runtime
+/// thread.
 fn query_node<'a>(
     peer: &Incarnation,
     deadline: Deadline,
     build_query: &dyn Fn(u64) -> ToPeer<'a>,
 ) -> Vec<u8> {
+    let Some(answer) = send_query(peer, deadline, build_query) else {
+        return Vec::new();
+    };
+
+    match threads::block_on(answer).map(|received| received.answer) {
+        Ok(CallAnswer::Reply(reply)) => reply,
+        _ => Vec::new(),
+    }
+}
+
+/// Sends a query, and returns the receiver of its answer. `build_query` receives its sequence number.
+///
+/// Only a Rust node is asked, unless a pause or a signal has suspended it, or it speaks the legacy
+/// protocol.
+fn send_query<'a>(
+    peer: &Incarnation,
+    deadline: Deadline,
+    build_query: &dyn Fn(u64) -> ToPeer<'a>,
+) -> Option<oneshot::Receiver<ReceivedAnswer>> {
     let is_rust = peer.identity.kind.dialect() == Some(Dialect::Rust);
     if !is_rust || peer.link.is_legacy_protocol {
-        return Vec::new();
+        return None;
     }
     let is_suspended = peer.pause.is_paused() || peer.process.is_stopped();
     if is_suspended || deadline.remaining().is_zero() {
-        return Vec::new();
+        return None;
     }
 
     let seq = peer.link.calls.allocate_seq();
@@ -123,14 +153,7 @@ fn query_node<'a>(
         deadline,
     );
     let is_sent = peer.link.outbox.send(&message::to_frame(&build_query(seq)));
-    if !is_sent {
-        return Vec::new();
-    }
-
-    match threads::block_on(answer).map(|received| received.answer) {
-        Ok(CallAnswer::Reply(reply)) => reply,
-        _ => Vec::new(),
-    }
+    is_sent.then_some(answer)
 }
 
 /// Fetches all backtraces that may still be read.

@@ -57,6 +57,15 @@ impl IncomingStreams {
         streams.iter().map(|stream| stream.arrived_position()).sum()
     }
 
+    /// Whether one of the streams is a socket. Unlike those of a pipe, the bytes that its peer has
+    /// written may not have arrived yet, even on one machine.
+    pub(crate) fn has_socket(&self) -> bool {
+        let streams = self.0.lock();
+        streams
+            .iter()
+            .any(|stream| stream.kind == StreamKind::Socket)
+    }
+
     /// Whether everything that has reached this machine is handled.
     pub(crate) fn is_all_handled(&self) -> bool {
         let streams = self.0.lock();

@@ -9,7 +9,9 @@ use peer_node::api::mailbox::{CatchUpFuture, MessageSenders};
 
 use super::peers::ScopePeers;
 use super::route;
+use crate::calls::node_queries;
 use crate::state::catch_up;
+use crate::state::peer_state::PeerState;
 
 /// The peers of a scope and of its groups. The references are weak, because a mailbox may outlive
 /// its scope.
@@ -22,17 +24,22 @@ impl ScopeSenders {
 }
 
 impl MessageSenders for ScopeSenders {
-    /// Any node of this process can send to an address. But only the hosts of the scope's own nodes
-    /// are asked, so that another test's broken host does not delay this one.
+    /// Any node of this process can send to an address. But only the scope's own nodes and their
+    /// hosts are asked, so that another test's broken node does not delay this one.
     fn catch_up(&self) -> CatchUpFuture {
         let mut all_nodes = route::current_incarnations();
         all_nodes.retain(|peer| peer.identity.is_node());
 
-        let mut from_hosts: PendingFutures<()> = Vec::new();
+        let mut questions: PendingFutures<()> = Vec::new();
         let scopes = self.0.iter().filter_map(Weak::upgrade);
         for node in scopes.flat_map(|peers| peers.running_nodes()) {
             if !node.process.is_local() {
-                from_hosts.push(Box::pin(async move { catch_up::with_output(&node).await }));
+                questions.push(Box::pin(async move { catch_up::with_output(&node).await }));
+            } else if node.link.streams.has_socket() && node.lifecycle.state() == PeerState::Running
+            {
+                questions.push(Box::pin(async move {
+                    node_queries::round_trip(&node, Deadline::after(CALL_TIMEOUT)).await;
+                }));
             }
         }
 
@@ -41,7 +48,7 @@ impl MessageSenders for ScopeSenders {
             let arrived = catch_up::with_arrived_input(&all_nodes);
             io_thread::within(Deadline::after(CALL_TIMEOUT), arrived).await;
 
-            while io_thread::next_completed(&mut from_hosts).await.is_some() {}
+            while io_thread::next_completed(&mut questions).await.is_some() {}
         })
     }
 }

@@ -85,3 +85,35 @@ async fn a_message_does_not_stay_behind_the_write_of_another_thread(nodes: Nodes
     }
     Ok(())
 }
+
+/// The end of a large message waits in the node's socket until the origin has read its beginning.
+#[peer_test(strict)]
+async fn a_receive_finds_the_message_that_waits_in_a_socket() -> peer::Result {
+    let reply_after_message = |test: SocketAddr, to: Address<String>| {
+        let mut connection = TcpStream::connect(test)?;
+        while connection.read(&mut [0])? > 0 {
+            to.send("x".repeat(1 << 20));
+            connection.write_all(&[0])?;
+        }
+        peer::ok(())
+    };
+
+    // The buffers of a socket grow with its use, so each round has a new one.
+    for _ in 0..10 {
+        let node = ct_peer!({ connection: Connection::Tcp(0) }).await?;
+        let large = mailbox::<String>("large");
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        node.cast(
+            reply_after_message,
+            (listener.local_addr()?, large.address()),
+        );
+        let (mut client, _) = listener.accept()?;
+        client.set_read_timeout(Some(DEADLINE))?;
+
+        client.write_all(&[0])?;
+        client.read_exact(&mut [0])?;
+        large.recv_within(Duration::ZERO).await?;
+        node.stop().await?;
+    }
+    Ok(())
+}
