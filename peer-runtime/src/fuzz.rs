@@ -8,6 +8,7 @@
 
 pub mod cargo;
 pub mod console;
+pub mod cores;
 pub mod hello;
 pub mod http;
 pub mod locks;
@@ -26,6 +27,7 @@ mod tests;
 
 pub use cargo::cargo;
 pub use console::console;
+pub use cores::cores;
 pub use hello::hello;
 pub use http::http;
 pub use locks::locks;
@@ -46,6 +48,7 @@ pub type Target = fn(&[u8]) -> bool;
 pub const TARGETS: &[(&str, Target)] = &[
     ("cargo", cargo),
     ("console", console),
+    ("cores", cores),
     ("frames", frames),
     ("hello", hello),
     ("http", http),

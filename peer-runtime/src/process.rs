@@ -5,6 +5,7 @@
 
 pub(crate) mod build;
 pub mod client;
+pub mod core_settings;
 pub mod launch;
 #[cfg(any(hosts, feature = "erlang"))]
 pub(crate) mod proxy_shell;

@@ -242,6 +242,11 @@ pub(crate) fn describe(
     }
 }
 
+/// Describes the calls that a process was running when it ended.
+pub(crate) fn describe_calls(calls: &[CallInFlight]) -> Vec<String> {
+    truncate_list(calls.iter().map(|call| format_call(call, None)))
+}
+
 fn format_call(call: &CallInFlight, location: Option<&str>) -> String {
     let mut text = format_activity(&call.name.display_name(), location, call.elapsed);
     if !call.has_caller {

@@ -9,6 +9,8 @@ pub(crate) mod address;
 pub(crate) mod boot_failure;
 pub mod catch_up;
 pub(crate) mod console;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+pub mod crash_log;
 mod crash_site;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(crate) mod dropped_object;

@@ -3,6 +3,7 @@
 pub mod own_name;
 pub mod sanitize;
 pub mod secrets;
+pub mod sizes;
 pub mod truncate;
 pub mod unique_name;
 pub mod utf8;

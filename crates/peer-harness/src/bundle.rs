@@ -12,6 +12,8 @@
 //! | all files | 1,000 files, 64 MiB and 2 s; logs come first, then other text, then binary data; small files before large ones |
 //! | one file | 16 MiB; of a longer text its end, of an Erlang crash dump its beginning, of other files nothing |
 //! | a run | after 1 GiB of files, 1 MiB for each further bundle; copies leave 32 MiB of the disk free |
+//! | crashes | the first 2 and the last 2 of each peer; the first 32 and the last 32 of a test |
+//! | core files | 4 GiB for a run, with their executables and libraries; equal files count once |
 //! | from another host | the directory of each node, into `host-files/`: 4 MiB of a node, and 1 MiB of a file |
 //! | never copied | sockets, links, files behind a prefix such as `exec: ("ssh", ..)` |
 //! | masked | the secrets of `peer::secrets`, in all files except core files; binary data keeps its length |
@@ -19,6 +21,7 @@
 
 pub(crate) mod campaign;
 pub(crate) mod core_files;
+mod core_store;
 mod error;
 mod file_contents;
 pub(crate) mod github_summary;

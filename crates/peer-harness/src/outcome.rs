@@ -7,6 +7,8 @@
 mod attempt;
 #[cfg(feature = "harness")]
 mod bundle_facts;
+#[cfg(feature = "harness")]
+mod crashes;
 mod errors;
 mod evidence_collector;
 #[cfg(feature = "harness")]

@@ -12,6 +12,7 @@ use peer_base::diag::trace::UserTrace;
 use peer_base::os::crash_notice::CrashNotice;
 use peer_base::os::stack_copy::ProcessStackCopy;
 
+use super::core_dump::{CoreDump, CrashingFrame};
 use super::view::{InspectionBudget, NodeStacks, RemoteFunctionPaths, ReplyBatch};
 
 /// A stand-in for the stacks of several nodes. It is always empty.
@@ -96,6 +97,16 @@ pub fn sample_crash(_: u32, _: CrashNotice) -> Option<Sample> {
 /// Returns an empty crash report.
 pub fn describe_crash(_: &Sample) -> CrashReport {
     CrashReport::default()
+}
+
+/// Returns `None`, because this build cannot unwind a stack.
+pub fn describe_core(_: &CoreDump) -> Option<CrashReport> {
+    None
+}
+
+/// Returns `None`, for the same reason.
+pub fn find_crashing_frame(_: &CoreDump) -> Option<CrashingFrame> {
+    None
 }
 
 /// A stand-in for a copy of the calling thread's stack.

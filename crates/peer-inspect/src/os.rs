@@ -6,6 +6,7 @@
 )]
 
 mod blocked_call;
+mod core_limit;
 mod lock_call;
 mod map;
 mod motion;
@@ -20,9 +21,11 @@ mod registers;
 mod signal_frame;
 mod tcp_info;
 mod thread;
+mod thread_state;
 pub(crate) mod tracer;
 
 pub(crate) use blocked_call::blocked_call;
+pub(crate) use core_limit::reset_core_limit;
 pub(crate) use lock_call::{LockCall, are_opened_separately, lock_call};
 pub(crate) use map::map_file;
 pub(crate) use motion::{Motion, ThreadCounters};
@@ -32,4 +35,5 @@ pub(crate) use ptrace::{Stop, StopCause};
 pub(crate) use readable::readable_sockets;
 pub(crate) use signal_frame::{SignalFrame, returns_from_handler};
 pub(crate) use tcp_info::{TcpCounters, TcpFlow, connection_addresses, socket_inode, tcp_counters};
-pub(crate) use thread::{ThreadStatus, blocked_registers, copy_memory, run_state};
+pub(crate) use thread::{ThreadStatus, blocked_registers, copy_memory, is_alive, run_state};
+pub(crate) use thread_state::{GeneralRegisters, ThreadState};

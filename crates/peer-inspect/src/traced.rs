@@ -18,6 +18,7 @@ mod actor;
 mod blocked;
 mod budget;
 mod code;
+mod core_sample;
 mod crash;
 mod file_locks;
 #[cfg(fuzzing)]
@@ -39,6 +40,7 @@ mod traffic;
 mod unwind;
 
 pub use blocked::BlockedStack;
+pub use core_sample::{describe_core, find_crashing_frame};
 pub use crash::{describe_crash, sample_crash};
 pub use file_locks::{file_lock_waits, is_own_lock_awaited};
 pub(crate) use handler::{

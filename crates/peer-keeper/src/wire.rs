@@ -92,6 +92,8 @@ pub struct SpawnMessage {
     pub umask: Option<u32>,
     /// The soft limit on open files that the user chose for the origin.
     pub open_files_limit: u64,
+    /// Whether the soft limit on the size of a core file is raised to the hard limit.
+    pub raises_core_limit: bool,
     /// Whether the spawn fails if the process cannot enter its working directory. This is true if
     /// the user chose the directory.
     pub is_directory_required: bool,

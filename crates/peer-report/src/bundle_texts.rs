@@ -1,30 +1,21 @@
 //! The text files of a bundle, which is the directory that a failed attempt leaves.
 
+pub mod crashes;
 mod node_facts;
 mod summary;
 mod timeline;
 
-use std::fmt::Write;
-
-use peer_base::util::name;
-
 pub use self::summary::RunFacts;
-use crate::facts::description::PeerDescription;
-use crate::facts::files::CoreFile;
 use crate::facts::line::Line;
 use crate::foreign::log_groups;
 use crate::page;
-use crate::phrases::format_seconds;
 use crate::render::palette::Palette;
 use crate::render::result::RenderedReport;
-use crate::render::short_names::without_host;
 use crate::render::stacks;
 use crate::report::Report;
 
 /// The maximum size of the output in a bundle. The newest lines are kept.
 const MAX_OUTPUT_BYTES: usize = 4 << 20;
-/// The maximum length of a node name within a file name. File systems allow names of 255 bytes.
-const MAX_NODE_NAME_BYTES: usize = 200;
 
 /// Returns the name and the contents of each text file for the last attempt in `report`. The page
 /// comes last.
@@ -59,13 +50,9 @@ fn render_plain_text_files(result: &RenderedReport<'_>) -> Vec<(String, String)>
         ),
     ];
 
-    let mut dump_number = 0;
-    for node in result.last_attempt.nodes.all() {
-        if let Some(dump) = render_crash_dump(node, result.details.output, &facts.cores) {
-            dump_number += 1;
-            let name = name::for_file(without_host(&node.node), MAX_NODE_NAME_BYTES);
-            files.push((format!("crash_dump.{dump_number}.{name}.txt"), dump));
-        }
+    for listed in crashes::list(&facts.crashes) {
+        let dump = listed.render_dump(result.details.output);
+        files.push((listed.dump_file, dump));
     }
 
     files.retain(|(_, text)| !text.is_empty());
@@ -85,38 +72,4 @@ fn newest_lines_that_fit(output: &[Line]) -> &[Line] {
         }
     }
     output
-}
-
-/// Returns the text of a node's crash dump, or `None` if the node has not crashed.
-fn render_crash_dump(
-    node: &PeerDescription,
-    output: &[Line],
-    cores: &[CoreFile],
-) -> Option<String> {
-    let reason = node.crash.as_ref()?;
-    let name = without_host(&node.node);
-
-    let mut node_output = String::new();
-    for line in output {
-        if without_host(&line.node) == name {
-            let _ = writeln!(node_output, "{:>9} {}", format_seconds(line.at), line.text);
-        }
-    }
-    // A group's node may have printed nothing during this test. In that case use its full
-    // description, which includes its last lines of output.
-    let description = if node_output.is_empty() {
-        node.to_string()
-    } else {
-        format!("{}\noutput:\n{node_output}", node.text_without_output())
-    };
-
-    let mut dump = format!(
-        "{name} went down: {reason}\n\n{description}\n{}",
-        node.crash_details
-    );
-    if let Some(core) = cores.iter().find(|core| core.node == name) {
-        let (Ok(command_or_reason) | Err(command_or_reason)) = &core.command;
-        let _ = writeln!(dump, "\ncore file: {command_or_reason}");
-    }
-    Some(dump)
 }

@@ -1,6 +1,7 @@
 //! The facts in a report, which the other crates record where they happen.
 
 pub mod clock_fault;
+pub mod crash;
 pub mod description;
 pub mod disk;
 pub mod files;

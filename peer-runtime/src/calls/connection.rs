@@ -400,20 +400,28 @@ pub(super) fn end_cancelled_call(peer: &Incarnation, seq: u64) {
 }
 
 /// Forwards output to the console. The output may contain a crash notice, which means that the node
-/// is crashing and is waiting to be inspected. In that case, copies the node's stack first.
-fn forward_output(peer: &Incarnation, source: OutputSource, bytes: &[u8]) {
+/// is crashing and is waiting to be inspected. In that case, copies the node's stack first, and
+/// begins its core file.
+fn forward_output(peer: &Arc<Incarnation>, source: OutputSource, bytes: &[u8]) {
     let Some((notice_range, notice)) = CrashNotice::find(bytes) else {
         peer.console.print(source, bytes);
         return;
     };
 
-    peer.crash_site
-        .capture_stack(peer.identity.os_pid(), notice);
-    // The send fails if the connection is closed. The node then stops waiting after a while and
-    // exits.
-    peer.link
-        .outbox
-        .send(&message::to_frame(&ToPeer::CrashSeen));
+    let pid = peer.identity.os_pid();
+    peer.crash_site.capture_stack(pid, notice);
+
+    let crashing = Arc::clone(peer);
+    let release = move || {
+        // The send fails if the connection is closed. The node then stops waiting after a while and
+        // exits.
+        let seen = message::to_frame(&ToPeer::CrashSeen);
+        crashing.link.outbox.send(&seen);
+    };
+    match peer.process.crash_watch() {
+        Some(watch) => watch.write_announced_core(pid, notice, release),
+        None => release(),
+    }
 
     peer.console.print(source, &bytes[..notice_range.start]);
     peer.console.print(source, &bytes[notice_range.end..]);

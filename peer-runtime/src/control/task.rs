@@ -30,6 +30,7 @@ use crate::calls::connection::ConnectionEvent;
 use crate::options::peer_kind::PeerKind;
 use crate::options::{Shutdown, Signal};
 use crate::readiness::ReadinessMonitor;
+use crate::state::crash_log::CoreEvidence;
 use crate::state::exit_detection;
 use crate::state::handle::LaunchSpec;
 use crate::state::incarnation::Incarnation;
@@ -49,8 +50,10 @@ use link_tasks::{ConnectionSetup, LinkTasks};
 use post_mortem::CrashHandler;
 
 pub(crate) mod boot_result;
+mod crash_core;
 mod executable_check;
 mod exit_report;
+mod kernel_core;
 pub(crate) mod leaks;
 pub(crate) mod link_tasks;
 mod outliving;
@@ -182,7 +185,8 @@ impl ControlTask {
         }
         peer.console.finish();
         self.apply_announcements(&mut ending);
-        post_mortem::diagnose_exit(&peer, &ending, crash_handler).await;
+        let core = crash_core::collect(&self.launch_spec, &peer, &ending).await;
+        post_mortem::diagnose_exit(&peer, &ending, crash_handler, core.as_ref()).await;
 
         link_tasks.stop_maintenance();
         if let Some(disk) = &self.launch_spec.disk {
@@ -193,7 +197,7 @@ impl ControlTask {
             let children = outliving::watch_descendants(&peer, link_tasks.spare_pipes);
             self.launch_spec.owner.kept_children().add(children);
         }
-        self.publish_end(ending, exit_began_at, stop_waiter);
+        self.publish_end(ending, core, exit_began_at, stop_waiter);
     }
 
     /// Returns when the process first showed a sign of its exit, if it has shown any.
@@ -210,6 +214,7 @@ impl ControlTask {
     fn publish_end(
         self,
         ending: ProcessEnding,
+        core: Option<CoreEvidence>,
         exit_began_at: Instant,
         stop_waiter: Option<oneshot::Sender<()>>,
     ) {
@@ -220,7 +225,7 @@ impl ControlTask {
         // Release the name first, because whoever learns of the exit may start the peer again.
         drop(self.reservation);
 
-        exit_report::publish(peer, ending, exit_began_at, linkage);
+        exit_report::publish(peer, ending, core, exit_began_at, linkage);
         if let Some(waiter) = self.boot_waiter {
             waiter.fail(peer, self.readiness.as_deref(), &reason);
         }
@@ -397,9 +402,13 @@ impl ControlTask {
             }
 
             for action in machine.handle(event) {
-                // The next action kills the process, so record now where it hangs.
-                if let LifecycleAction::ReportEscalation(StopEscalation::Overdue(_)) = action {
-                    post_mortem::record_hung_stop(&peer).await;
+                // After these actions the process is killed, so record its state now.
+                match action {
+                    LifecycleAction::ReportEscalation(StopEscalation::Overdue(_)) => {
+                        post_mortem::record_hung_stop(&peer).await;
+                    }
+                    LifecycleAction::ReportStuckCrash => crash_core::write_if_stuck(&peer).await,
+                    _ => {}
                 }
                 if let Some(end) = self.perform(action, waits) {
                     return end;

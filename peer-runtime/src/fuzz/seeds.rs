@@ -27,6 +27,7 @@ pub(super) fn of(target: &str) -> Vec<Vec<u8>> {
     match target {
         "cargo" => super::cargo::seeds(),
         "console" => console(),
+        "cores" => super::cores::seeds(),
         "frames" => frames(),
         "hello" => hello(),
         "locks" => super::locks::seeds(),

@@ -10,6 +10,8 @@ use peer_inspect::Tracing;
 use peer_keeper::wire::SpawnMessage;
 use tokio::sync::Semaphore;
 
+use super::core_settings;
+
 mod descriptors;
 mod handle;
 mod keeper;
@@ -117,10 +119,15 @@ async fn spawn_with_keeper(
     // keeper holds it stopped until `watch_and_release` has begun the tracing.
     let is_peer = name.is_some();
     let tracing = is_peer.then(|| tracing::choose_mode(request, role));
+    // A relay cannot send a core file to its origin.
+    let cores = core_settings::for_new_process().filter(|_| is_peer && role == SpawnRole::Local);
+    // Only the kernel can write the core file of a process that nothing holds at its crash.
+    let raises_core_limit = cores.is_some() && !request.announces_crashes;
     let base_message = request.to_wire(keeper.unused_tag(), name)?;
     let message = SpawnMessage {
         is_guard: role == SpawnRole::Guard,
         stops_at_exec: tracing == Some(Tracing::Lasting),
+        raises_core_limit,
         ..base_message
     };
 
@@ -131,8 +138,11 @@ async fn spawn_with_keeper(
         () = deadline.wait() => return Err(keeper.socket.timeout_error()),
     };
 
+    if raises_core_limit {
+        process.record_raised_core_limit();
+    }
     if let Some(tracing) = tracing {
-        process.watch_and_release(tracing);
+        process.watch_and_release(tracing, cores);
     }
     Ok(SpawnedProcess {
         process,

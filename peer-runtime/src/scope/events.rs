@@ -18,6 +18,7 @@ use super::{current, route};
 use crate::control::peer::Peer;
 use crate::options::StartOptions;
 use crate::os::functions::{callers, name_contains};
+use crate::state::crash_log::CrashLog;
 use crate::state::dropped_object::DroppedObject;
 use crate::state::handle::{OwningScope, PeerHandle};
 use crate::state::incarnation::Incarnation;
@@ -214,6 +215,10 @@ impl OwningScope for Scope {
 
     fn kept_children(&self) -> &KeptChildren {
         &self.0.kept_children
+    }
+
+    fn crash_log(&self) -> Arc<CrashLog> {
+        self.crash_log()
     }
 
     fn planned_dir(&self, name: &str) -> Option<PathBuf> {

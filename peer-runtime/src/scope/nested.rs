@@ -47,12 +47,16 @@ impl NestedScope {
         let (end_tx, end_rx) = oneshot::channel();
         let parent_ended = parent.until_ended();
         let scope_to_end = scope.clone();
+        let crashes = scope.crash_log();
+        let parent_crashes = parent.crash_log();
         let cleanup = io_thread::spawn(async move {
             tokio::select! {
                 _ = end_rx => {}
                 () = parent_ended => {}
             }
             end_and_remove(scope_to_end, directory).await;
+            // Only the parent gets a bundle.
+            parent_crashes.take_over(&crashes);
             drop(parent_guard);
         });
 

@@ -9,6 +9,7 @@ use peer_report::facts::timeline::{Activity, ActivityKind};
 use super::PeerSnapshot;
 use super::file_search::FileSearchInfo;
 use crate::link::pending_calls::CallInFlight;
+use crate::state::crash_log::NumberedCrash;
 use crate::state::timeline::ActivityRecord;
 
 impl PeerSnapshot {
@@ -52,6 +53,19 @@ impl PeerSnapshot {
     /// Returns the threads and tasks that the peer had when it was killed because its stop hung.
     pub fn hung_stacks(&self) -> Option<NodeStacks> {
         self.peer.crash_site.hung_stacks.get().cloned()
+    }
+
+    /// Returns the crashes of the peer that have ended at `since` or later. The crash of the process
+    /// in this snapshot counts in any case, because it has left the peer down.
+    pub fn crashes(&self, since: Instant) -> Vec<NumberedCrash> {
+        let identity = &self.peer.identity;
+        let mut crashes = self.peer.crash_log.crashes();
+        crashes.retain(|NumberedCrash { record, .. }| {
+            let is_of_this_process = *record.lifetime.start() == identity.spawned_at;
+            record.node.id.name == identity.name
+                && (is_of_this_process || *record.lifetime.end() >= since)
+        });
+        crashes
     }
 
     /// Returns the information that a bundle needs to find the peer's files.

@@ -69,7 +69,7 @@ impl FileSearchInfo {
         Self {
             name: identity.name.to_string(),
             pid: address::local_pid(peer),
-            is_from_workspace: command_line.iter().map(Path::new).any(is_workspace_build),
+            is_from_workspace: is_from_workspace(peer),
             shares_output: !identity.options.given.relays_console(),
             remote_directory,
             state,
@@ -91,6 +91,12 @@ impl FileSearchInfo {
                 original: file.from,
             })
     }
+}
+
+/// Whether the peer's executable was built together with that of the origin.
+pub(crate) fn is_from_workspace(peer: &Incarnation) -> bool {
+    let mut words = peer.identity.command_line.iter().map(Path::new);
+    words.any(is_workspace_build)
 }
 
 /// Whether `path` is this executable, or another file in a profile directory of cargo.

@@ -194,6 +194,10 @@ pub(crate) async fn examine(peer: &Incarnation, depth: CheckDepth) -> Condition 
             has_seen_handler = true;
             deadline = Deadline::after(CRASH_INSPECTION_TIMEOUT);
         }
+        // The time for a core file does not count either. It has a limit of its own.
+        if peer.process.is_writing_core() {
+            deadline = Deadline::after(CRASH_INSPECTION_TIMEOUT);
+        }
 
         let is_overdue = has_passed(deadline);
         // Retry after the deadline in one case: an earlier check found a thread in a crash handler,

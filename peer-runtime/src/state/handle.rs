@@ -14,6 +14,7 @@ use peer_base::util::mutex::Mutex;
 use peer_node::diag::error::Error;
 use tokio::sync::Notify;
 
+use super::crash_log::CrashLog;
 use super::dropped_object::DroppedObject;
 use super::incarnation::Incarnation;
 use super::kept_children::KeptChildren;
@@ -53,6 +54,8 @@ pub trait OwningScope: PeerOwner {
     fn names(&self) -> &ScopedNames;
 
     fn kept_children(&self) -> &KeptChildren;
+
+    fn crash_log(&self) -> Arc<CrashLog>;
 
     /// The name of the test or group, or `None` for the scope of a program.
     fn test_name(&self) -> Option<&str>;

@@ -12,6 +12,7 @@ use peer_base::diag::reason::Reason;
 use peer_node::diag::error::{DetailedKind, Error};
 
 use super::console::ProcessConsole;
+use super::crash_log::CrashLog;
 use super::crash_site::CrashSite;
 use super::erlang_peer::ErlangPeer;
 use super::identity::PeerIdentity;
@@ -40,6 +41,8 @@ pub struct Incarnation {
     pub(crate) is_sync_stalled: Option<Arc<AtomicBool>>,
     pub(crate) activities: ActivityLog,
     pub(crate) crash_site: CrashSite,
+    /// The crashes of all peers of the owner.
+    pub(crate) crash_log: Arc<CrashLog>,
     pub(crate) erlang: ErlangPeer,
     pub(crate) owner: Arc<dyn PeerOwner>,
 }

@@ -3,26 +3,17 @@
 use std::path::Path;
 
 use peer::peer_test;
-use rustix::process::{Resource, getrlimit};
 use support::dumps::{below, bundles, dumping, location_in_evidence, remove_kept, text};
-use support::installed::{installed, skip_unavailable};
-use support::{Folder, command, run, says};
+use support::installed::installed;
+use support::{Folder, command, needs, run, says};
 
 use crate::harness::assertions::assert_lacks;
 use crate::harness::suites::main_suite;
 
-fn needs_core_files() {
-    let go_to_a_program = text("/proc/sys/kernel/core_pattern").starts_with(['|', '@']);
-    let are_forbidden = getrlimit(Resource::Core).maximum == Some(0);
-    if go_to_a_program || are_forbidden {
-        skip_unavailable("needs core files; sysctl kernel.core_pattern=core");
-    }
-}
-
 #[peer_test]
 fn gdb_opens_the_core_file_that_the_report_names() {
     installed("gdb", "gdb");
-    needs_core_files();
+    needs::kernel_core_files();
 
     for dump_cores in ["off", "on"] {
         let folder = Folder::new();

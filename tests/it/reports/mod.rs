@@ -7,6 +7,7 @@
 mod bundles;
 mod catalogue;
 mod causes;
+mod core_files;
 mod crash_dumps;
 mod evidence;
 mod facts;

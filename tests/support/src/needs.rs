@@ -4,6 +4,7 @@
 //! is in a group, whose `#[init_per_group]` calls one of these functions.
 
 use peer::prelude::*;
+use rustix::process::{Resource, getrlimit};
 
 use crate::deadline::DEADLINE;
 use crate::installed::skip_unavailable;
@@ -12,6 +13,15 @@ use crate::installed::skip_unavailable;
 pub fn root(action: &str) {
     if !rustix::process::geteuid().is_root() {
         skip_unavailable(format!("only root may {action}"));
+    }
+}
+
+/// Ignores the test unless the kernel can write core files.
+pub fn kernel_core_files() {
+    let pattern = std::fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap();
+    let are_forbidden = getrlimit(Resource::Core).maximum == Some(0);
+    if pattern.starts_with(['|', '@']) || are_forbidden {
+        skip_unavailable("needs core files; sysctl kernel.core_pattern=core");
     }
 }
 

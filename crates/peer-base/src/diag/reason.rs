@@ -80,7 +80,8 @@ impl Reason {
 
     /// Returns the signal that killed the process, or the signal that a shell reports with this
     /// exit status.
-    fn direct_or_shell_signal(&self) -> Option<i32> {
+    #[doc(hidden)]
+    pub fn direct_or_shell_signal(&self) -> Option<i32> {
         match *self {
             Self::Killed(signal) => Some(signal),
             Self::Exited(status) if status > SHELL_SIGNAL_BASE => Some(status - SHELL_SIGNAL_BASE),

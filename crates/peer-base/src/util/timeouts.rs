@@ -64,6 +64,10 @@ pub const NODE_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 pub const WAIT_LOCATION_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a crashing node waits for its origin to inspect it.
 pub const CRASH_INSPECTION_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long the threads of a crashing process may take to stop for its core file.
+pub const CORE_THREAD_STOP_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long writing the core file of a crashing process may take.
+pub const CORE_WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a suspect thread or task is watched for progress.
 pub const PROGRESS_WINDOW: Duration = Duration::from_millis(200);
 /// How long the threads of a node may take to stop so that their stacks can be captured.

@@ -67,6 +67,10 @@ pub const KNOWN_VARIABLES: &[KnownVariable] = &[
         )],
     ),
     switch("PEER_DUMP_CORES", &[HARNESS]),
+    value(
+        "PEER_DUMP_CORES_LIMIT",
+        &[HARNESS, Prerequisite::Variable("PEER_DUMP_CORES")],
+    ),
     value("PEER_DUMP_DIR", &[HARNESS]),
     switch("PEER_FAIL_ON_SKIP", &[]),
     switch("PEER_FULL_REPORT", &[]),

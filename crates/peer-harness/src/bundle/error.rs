@@ -19,7 +19,7 @@ pub(crate) enum BundleWriteError {
     Bundle(PathBuf, io::Error),
     #[error("cannot update the bundle of `{0}`: {1}")]
     Update(PathBuf, io::Error),
-    #[error("cannot copy `{0}` into the bundle: {1}")]
+    #[error("cannot add a core file to the bundle at `{0}`: {1}")]
     Core(PathBuf, io::Error),
     #[error("cannot write the summary to `{0}`: {1}")]
     Campaign(PathBuf, io::Error),

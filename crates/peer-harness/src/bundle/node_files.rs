@@ -31,6 +31,7 @@ use peer_base::text::secrets;
 use peer_base::util::timeouts::{self, Deadline};
 use peer_base::util::{io_thread, sort, threads};
 use peer_report::facts::files::{FileEntry, LogFile};
+use peer_runtime::process::core_settings::CORES_VARIABLE;
 use peer_runtime::resources::{is_link_to_moved_dir, untrusted_links};
 use peer_runtime::snapshot::file_search::FileSearchInfo;
 use peer_runtime::util::files::is_log;
@@ -78,8 +79,6 @@ pub(crate) struct StagedNodeFiles {
     download_dirs: Vec<PathBuf>,
     /// The report's entry for each file, whether it was copied or left out.
     pub(crate) entries: Vec<FileEntry>,
-    /// The core files that were found among the files. They are not staged.
-    pub(crate) core_files: Vec<PathBuf>,
     /// The logs among the files, for the first block of the report.
     pub(crate) logs: Vec<LogFile>,
 }
@@ -431,10 +430,8 @@ impl StagedNodeFiles {
         let head = file_contents::read_chunk(&from)?;
 
         if core_files::has_core_header(&head) {
-            self.core_files.push(file.source.clone());
             return Err(io::Error::other(format!(
-                "this is a core file; set {}=1 to copy it to `cores`",
-                core_files::COPY_CORES_VARIABLE
+                "this is a core file; with {CORES_VARIABLE}=1, `cores` has those of crashed peers"
             )));
         }
         let has_private_key = String::from_utf8_lossy(&head).contains("PRIVATE KEY-----");

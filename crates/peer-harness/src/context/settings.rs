@@ -7,6 +7,7 @@ use std::time::Duration;
 use peer_base::util::setting;
 use peer_base::util::timeouts::debugged_node;
 use peer_runtime::hosts::placement;
+use peer_runtime::process::core_settings;
 use peer_runtime::resources::slots;
 
 /// Settings from the command line, or else from the environment.
@@ -37,6 +38,9 @@ impl RunSettings {
 
         // The runtime reads these variables itself. They are only validated here.
         if let Err(error) = setting::parse_variable("PEER_HOST_TIMEOUT", setting::parse_duration) {
+            problems.push(error.to_string());
+        }
+        if let Err(error) = core_settings::chosen_limit() {
             problems.push(error.to_string());
         }
         if let Some(error) = placement::configuration_error() {

@@ -431,7 +431,8 @@ impl GroupFixtureProcess<'_> {
             match event {
                 // A hook sends this event only if it has failed or skipped.
                 RunEvent::UnitFinished { mut finished, .. } => {
-                    if let Some(attempt) = finished.report.attempts.pop() {
+                    if let Some(mut attempt) = finished.report.attempts.pop() {
+                        finished.bundle_contents.store_crashes(&mut attempt);
                         reply.failures.push(HookFailure {
                             hook_path: finished.report.name,
                             evidence: attempt.into(),

@@ -8,7 +8,7 @@ use peer_report::report::Attempt;
 use peer_runtime::scope::BundleAttachment;
 
 use super::peer_snapshots::PeerSnapshots;
-use crate::bundle::{self, StagedNodeFiles};
+use crate::bundle::StagedNodeFiles;
 
 /// Adds the facts for the bundle to `attempt`, whose nodes must describe `peers` already.
 pub(super) fn add(
@@ -44,7 +44,6 @@ pub(super) fn add(
 
     facts.attachments = attachments.iter().map(|file| file.name.clone()).collect();
     facts.files = files.map(|files| files.entries.clone()).unwrap_or_default();
-    let seen_cores = files.map(|files| &files.core_files[..]).unwrap_or_default();
 
     let nodes = &mut attempt.nodes;
     let nodes_in_report_order = nodes
@@ -57,9 +56,6 @@ pub(super) fn add(
         node.activities = peer.activities(started_at);
         node.is_foreign = !search_info.is_from_workspace;
         node.limits = peers.readings.limits.get(peer.name()).cloned();
-        facts
-            .cores
-            .extend(bundle::core_files::find(&search_info, seen_cores));
     }
 }
 

@@ -28,10 +28,6 @@ pub(crate) enum ReportSubject {
 pub(crate) struct FinishedUnit {
     pub(crate) report: Report,
     /// The files for the bundle of the last attempt.
-    #[cfg_attr(
-        not(feature = "harness"),
-        expect(dead_code, reason = "there are no bundles")
-    )]
     pub(crate) bundle_contents: BundleContents,
     /// Set for a failed test that can be rerun alone.
     rerun_arguments: Option<RerunArguments>,

@@ -11,6 +11,7 @@ use peer_base::diag::hang::HangEvidence;
 use peer_base::util::sort;
 use peer_report::cause::evidence::{Evidence, Exit, LostError, Panic};
 use peer_report::cause::node_facts::LogFacts;
+use peer_report::facts::crash::Crash;
 use peer_report::facts::description::PeerDescription;
 use peer_report::facts::files::LogFile;
 use peer_report::facts::line::Line;
@@ -38,6 +39,7 @@ pub(crate) struct FixtureEvidence {
     logs: LogFacts,
     log_files: Vec<LogFile>,
     nodes: Vec<PeerDescription>,
+    crashes: Vec<Crash>,
     output: Vec<Line>,
     comments: Vec<String>,
     directory: Option<PathBuf>,
@@ -58,6 +60,7 @@ impl From<Attempt> for FixtureEvidence {
             logs: evidence.facts.logs,
             log_files: evidence.facts.log_files,
             nodes: attempt.nodes.own,
+            crashes: attempt.bundle.crashes,
             output: attempt.output,
             comments: attempt.comments,
             directory: attempt.directory,
@@ -112,8 +115,20 @@ impl FixtureEvidence {
             .collect();
 
         self.output = last_words.into_iter().rev().chain(during_test).collect();
+        let to_test_time = |time: Duration| (time + test_age).saturating_sub(fixture_age);
         for line in &mut self.output {
-            line.at = (line.at + test_age).saturating_sub(fixture_age);
+            line.at = to_test_time(line.at);
+        }
+
+        // An older crash stays if it has left its peer down.
+        let is_last_process = |crash: &Crash| {
+            let mut nodes = self.nodes.iter();
+            nodes.any(|node| node.process == crash.node.process)
+        };
+        self.crashes
+            .retain(|crash| crash.ended_at() + test_age >= fixture_age || is_last_process(crash));
+        for crash in &mut self.crashes {
+            crash.lifetime = to_test_time(*crash.lifetime.start())..=to_test_time(crash.ended_at());
         }
         self
     }
@@ -148,6 +163,7 @@ impl FixtureEvidence {
             ..Attempt::default()
         };
         attempt.nodes.own = self.nodes;
+        attempt.bundle.crashes = self.crashes;
 
         if attempt
             .problem
@@ -202,6 +218,7 @@ impl FixtureEvidence {
         }
 
         attempt.nodes.shared.extend(self.nodes);
+        attempt.bundle.crashes.extend(self.crashes);
         attempt.output.extend(self.output);
         sort::by_key(&mut attempt.output, |line| line.at);
         attempt.invalid_histories.extend(self.invalid_histories);

@@ -26,6 +26,7 @@ use peer_report::problem::Problem;
 use peer_report::report::AttemptPeers;
 use peer_runtime::scope::{self, GuardDropContext, PreDropView, Scope};
 use peer_runtime::snapshot::PeerSnapshot;
+use peer_runtime::state::crash_log::CrashLog;
 
 use super::kernel_readings::KernelReadings;
 use super::node_panics::NodePanics;
@@ -41,6 +42,12 @@ pub(crate) struct PeerSnapshots {
     /// When the attempt began.
     pub(crate) attempt_started_at: Option<Instant>,
     pub(crate) own: Vec<PeerSnapshot>,
+    /// The crashes of the peers in `own`, which go on being recorded.
+    #[cfg_attr(
+        not(feature = "harness"),
+        expect(dead_code, reason = "there are no bundles")
+    )]
+    pub(crate) own_crashes: Option<Arc<CrashLog>>,
     /// The labels that the peers have in live output.
     pub(crate) labels: Labels,
     /// The barriers at which the test itself waited, and for how long.
@@ -149,6 +156,7 @@ impl PeerSnapshots {
             attempt_started_at: Some(scope.started_at()),
             barrier_waits: scope.barriers().describe_own_waits(),
             own: scope.peer_snapshots(),
+            own_crashes: Some(scope.crash_log()),
             labels: scope.labels(),
             of_groups,
             shared: scope.shared_peer_snapshots(),

@@ -8,13 +8,13 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-use peer_report::bundle_texts::{self, RunFacts};
-use peer_report::facts::files::CoreFile;
+use peer_report::bundle_texts::{self, RunFacts, crashes};
 use peer_report::problem::Problem;
 use peer_report::render::result::RenderedReport;
 use peer_report::report::Report;
 use peer_report::shrunk_schedule::{REGRESSION_FILE, SHRUNK_FILE};
 use peer_report::verdict::TestVerdict;
+use peer_runtime::process::core_settings::are_cores_wanted;
 use peer_runtime::scope::OutputCollection;
 
 use super::{index_entry, stderr};
@@ -188,19 +188,18 @@ pub(super) fn write(
     kind: AttemptKind,
 ) -> Result<(), BundleWriteError> {
     let report = &mut finished.report;
+    // The crashes have source locations, too.
+    if let Some(last) = report.attempts.last_mut() {
+        finished.bundle_contents.store_crashes(last);
+    }
     let sources = source_excerpts::read_excerpts(&report.locations());
     let Some(last) = report.attempts.last_mut() else {
         return Ok(());
     };
     let bundle_facts = &mut last.bundle;
-    // The comments and the replay command are part of the bundle's texts, so add them first. The
-    // `command` of a core file opens it in a debugger.
-    for CoreFile { node, command, .. } in &bundle_facts.cores {
-        if let Ok(command) = command {
-            let comment = format!("core file of `{node}`: {command}");
-            bundle_facts.comments.push(comment);
-        }
-    }
+    // The comments and the replay command are part of the bundle's texts, so add them first.
+    let crash_comments = crashes::report_comments(&bundle_facts.crashes, are_cores_wanted());
+    bundle_facts.comments.extend(crash_comments);
 
     let directory = match kind {
         AttemptKind::Retried => Bundle::create_directory(&report.name, Some(report.attempt))?,
@@ -228,9 +227,7 @@ pub(super) fn write(
 
     if let Some(last) = finished.report.attempts.last_mut() {
         last.bundle.page = Some(page);
-        for (number, core) in (1..).zip(&last.bundle.cores) {
-            core_files::copy_if_enabled(core, &directory, number)?;
-        }
+        core_files::add_to_bundle(&last.bundle.crashes, &directory)?;
     }
     Ok(())
 }

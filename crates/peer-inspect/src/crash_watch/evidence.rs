@@ -14,12 +14,14 @@
 use std::collections::HashMap;
 use std::os::unix::process::ExitStatusExt;
 
+use peer_base::util::timeouts::CORE_THREAD_STOP_TIMEOUT;
 use rustix::process::Signal;
 
 use super::site::CrashSite;
+use crate::core_dump::CrashedThread;
 use crate::os::crash_notice::FrameRegisters;
-use crate::os::{self, Stop, StopCause, ThreadStatus};
-use crate::traced::{self, DeliveredSignal, HandlerSearchResult, StackDepth};
+use crate::os::{self, Stop, StopCause, ThreadStatus, tracer};
+use crate::traced::{self, DeliveredSignal, Handler, HandlerSearchResult, StackDepth};
 
 #[derive(Default)]
 pub(super) struct CrashEvidence {
@@ -27,6 +29,8 @@ pub(super) struct CrashEvidence {
     pub(super) is_fatal: bool,
     /// The stack at the point where the fatal crash began.
     pub(super) site: Option<CrashSite>,
+    /// The thread of a fatal crash signal. The tracer takes it, to write a core file at that stop.
+    pub(super) crashed_thread: Option<CrashedThread>,
     /// For each thread id, the latest crash signal that was delivered to a handler. Such a signal
     /// need not be fatal, since some runtimes handle faults and continue.
     pub(super) latest_deliveries: HashMap<u32, Delivery>,
@@ -82,9 +86,15 @@ impl CrashEvidence {
             self.delivery_count += 1;
         } else if !status.ignores(signal) && !self.is_fatal {
             self.is_fatal = true;
-            self.site = self
-                .capture_site_before_handler(tid, registers)
-                .or_else(|| CrashSite::capture(tid, registers, fault_address));
+            self.record_site_before_handler(tid, registers);
+            if self.site.is_none() {
+                self.site = CrashSite::capture(tid, registers, fault_address);
+            }
+            self.crashed_thread.get_or_insert(CrashedThread {
+                tid,
+                signal,
+                signal_frame: None,
+            });
         }
     }
 
@@ -122,33 +132,63 @@ impl CrashEvidence {
         let has_fault_site = self.site.as_ref().is_some_and(|site| site.is_fault);
 
         if registers.has_called_exit && self.site.is_none() {
-            self.site = self.capture_site_before_handler(tid, registers.frame);
+            self.record_site_before_handler(tid, registers.frame);
             if self.site.is_none() && status.code().is_some_and(os::has_exit_site) {
                 self.site = CrashSite::capture(tid, registers.frame, None);
             }
         } else if has_run_the_only_handler && !has_fault_site {
             // The handler may have asked another thread to end the process. So prefer the site at
             // which the handler's signal occurred to the site of that other thread.
-            if let Some(site) = self.capture_site_before_handler(tid, registers.frame) {
-                self.site = Some(site);
-            }
+            self.record_site_before_handler(tid, registers.frame);
         }
     }
 
-    /// If the thread is inside a crash handler, returns the site where the signal occurred. This is
-    /// the real crash site. The handler's later call to `abort`, `_exit` or `raise` only ends the
-    /// process.
-    fn capture_site_before_handler(
-        &self,
-        tid: u32,
-        registers: FrameRegisters,
-    ) -> Option<CrashSite> {
+    /// At the exit stop of any thread, finds the crash handler that is ending the process with an
+    /// error status. The thread of that handler may be the last one to stop, and a core file needs
+    /// the others, too.
+    pub(super) fn find_exiting_handler(&self, stop: &Stop) -> Option<CrashedThread> {
+        if stop.cause != StopCause::Exit || self.latest_deliveries.is_empty() {
+            return None;
+        }
+        stop.exit_status()?.code().filter(|code| *code != 0)?;
+
+        let threads = tracer::freeze(stop.tid, CORE_THREAD_STOP_TIMEOUT);
+        let handler = threads.iter().find_map(|thread| {
+            self.latest_deliveries.get(&thread.tid)?;
+            self.running_handler(thread.tid, thread.general.frame())
+        })?;
+        Some(crashed_thread_of(&handler))
+    }
+
+    fn running_handler(&self, tid: u32, registers: FrameRegisters) -> Option<Handler> {
         let delivery = self.latest_deliveries.get(&tid);
         let delivered = delivery.map(|delivery| delivery.signal);
 
         match traced::find_running_handler(tid, registers, delivered, StackDepth::Deep) {
-            HandlerSearchResult::Found(handler) => CrashSite::capture_interrupted_code(&handler),
+            HandlerSearchResult::Found(handler) => Some(handler),
             HandlerSearchResult::NotFound | HandlerSearchResult::Unknown => None,
         }
+    }
+
+    /// If the thread is inside a crash handler, records the site where the signal occurred. This is
+    /// the real crash site. The handler's later call to `abort`, `_exit` or `raise` only ends the
+    /// process.
+    fn record_site_before_handler(&mut self, tid: u32, registers: FrameRegisters) {
+        let Some(handler) = self.running_handler(tid, registers) else {
+            return;
+        };
+
+        if let Some(site) = CrashSite::capture_interrupted_code(&handler) {
+            self.site = Some(site);
+        }
+        self.crashed_thread = Some(crashed_thread_of(&handler));
+    }
+}
+
+pub(super) fn crashed_thread_of(handler: &Handler) -> CrashedThread {
+    CrashedThread {
+        tid: handler.tid,
+        signal: handler.signal,
+        signal_frame: Some(handler.frame.clone()),
     }
 }

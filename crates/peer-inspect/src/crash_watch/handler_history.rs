@@ -73,6 +73,11 @@ impl HandlerHistory {
         self.running.as_ref().map(|running| running.handler.tid)
     }
 
+    /// Returns the handler that the latest conclusive check has found.
+    pub(super) fn running_handler(&self) -> Option<Handler> {
+        self.running.as_ref().map(|running| running.handler.clone())
+    }
+
     /// Whether a handler was found, but the checks since then have been inconclusive for too long.
     pub(super) fn has_lost_handler(&self) -> bool {
         self.running

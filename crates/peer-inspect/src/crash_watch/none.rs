@@ -2,8 +2,10 @@
 
 use peer_base::diag::crash_report::CrashReport;
 use peer_base::diag::reason::Reason;
+use peer_base::os::crash_notice::CrashNotice;
 
 use super::tracing::{CheckDepth, Condition, Tracing, TracingNote};
+use crate::core_dump::{CoreDump, CoreError, CoreSettings};
 
 /// A stand-in for the crash watch of a process. It detects nothing.
 #[derive(Debug)]
@@ -11,7 +13,7 @@ pub struct CrashWatch;
 
 impl CrashWatch {
     /// Returns a watch that leaves the process alone.
-    pub fn begin(_: u32, _: Tracing) -> Self {
+    pub fn begin(_: u32, _: Tracing, _: Option<CoreSettings>) -> Self {
         Self
     }
 
@@ -38,6 +40,24 @@ impl CrashWatch {
     /// Returns `None`. This method describes the side effects of tracing, and this build never
     /// traces.
     pub fn side_effect_note(&self) -> Option<TracingNote> {
+        None
+    }
+
+    /// Calls `release` at once, because this build writes no core files.
+    pub fn write_announced_core(&self, _: u32, _: CrashNotice, release: impl FnOnce()) {
+        release();
+    }
+
+    /// Does nothing, for the same reason.
+    pub async fn write_stuck_core(&self) {}
+
+    /// Returns `false`, for the same reason.
+    pub fn is_writing_core(&self) -> bool {
+        false
+    }
+
+    /// Returns `None`, for the same reason.
+    pub fn take_core(&self) -> Option<Result<CoreDump, CoreError>> {
         None
     }
 

@@ -8,19 +8,23 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::interrupt;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
-use peer_base::util::timeouts::BACKTRACE_TIMEOUT;
+use peer_base::util::timeouts::{BACKTRACE_TIMEOUT, CORE_WRITE_TIMEOUT};
 use rustix::process::Signal;
 use tokio::sync::oneshot;
 
-use super::evidence::CrashEvidence;
+use super::evidence::{CrashEvidence, crashed_thread_of};
 use super::handler_history::HandlerHistory;
 use super::search::HandlerSearch;
 use super::site::CrashSite;
 use super::tracing::{CheckDepth, Condition, Tracing, TracingNote, TracingSymptom, is_traceable};
+use crate::core_dump::{CoreDump, CoreError, CoreSettings, CoreWriter, CrashedThread};
+use crate::os::crash_notice::CrashNotice;
 use crate::os::processes::{self, ProcessTableEntry};
 use crate::os::tracer::{self, SideEffect, Tracer};
 use crate::os::{self, Stop, StopCause};
 use crate::traced::{Handler, HandlerSearchResult};
+
+const CORE_THREAD_NAME: &str = "peer-core";
 
 /// Watches one process for a crash, and finds the source location of the crash.
 pub struct CrashWatch {
@@ -29,14 +33,18 @@ pub struct CrashWatch {
     tracer: Option<Tracer>,
     evidence: Arc<Mutex<CrashEvidence>>,
     history: Mutex<HandlerHistory>,
+    /// Set if a crash gets a core file.
+    core_writer: Option<CoreWriter>,
 }
 
 impl CrashWatch {
     /// Starts watching the process. With [`Tracing::Lasting`], this also tries to attach a tracer.
-    pub fn begin(pid: u32, tracing: Tracing) -> Self {
+    /// With `cores`, a crash that the watch sees gets a core file.
+    pub fn begin(pid: u32, tracing: Tracing, cores: Option<CoreSettings>) -> Self {
+        let core_writer = cores.map(CoreWriter::new);
         let evidence = Arc::<Mutex<CrashEvidence>>::default();
         let tracer = if tracing == Tracing::Lasting {
-            attach_tracer(pid, Arc::clone(&evidence))
+            attach_tracer(pid, Arc::clone(&evidence), core_writer.clone())
         } else {
             None
         };
@@ -47,6 +55,7 @@ impl CrashWatch {
             tracer,
             evidence,
             history: Mutex::default(),
+            core_writer,
         }
     }
 
@@ -172,6 +181,78 @@ impl CrashWatch {
         Some(TracingNote { text, explains })
     }
 
+    /// Writes the core file of the node `pid`, which has announced a crash, on a new thread. Then
+    /// calls `release`, which lets the node go on. A notice that the node repeats meanwhile has no
+    /// effect.
+    ///
+    /// Behind a prefix that does not call `exec`, the node is a descendant of the watched process.
+    pub fn write_announced_core(
+        &self,
+        pid: u32,
+        notice: CrashNotice,
+        release: impl FnOnce() + Send + 'static,
+    ) {
+        if self.is_writing_core() {
+            return;
+        }
+        let Some(writer) = self.reserve_core_writer() else {
+            return release();
+        };
+
+        let write = {
+            let writer = writer.clone();
+            move || {
+                // A node also announces an exit with an error status. No thread is in a handler
+                // then.
+                writer.write_in_handler(pid, |threads| {
+                    CrashedThread::find(threads, notice.registers)
+                });
+                release();
+            }
+        };
+        if threads::spawn(CORE_THREAD_NAME, write).is_err() {
+            // The node repeats its notice.
+            writer.cancel();
+        }
+    }
+
+    /// Writes the core file of a process whose crash handler does not end. Call it before the
+    /// process is killed.
+    pub async fn write_stuck_core(&self) {
+        let handler = self.history.lock().running_handler();
+        let Some(crashed) = handler.as_ref().map(crashed_thread_of) else {
+            return;
+        };
+        let Some(writer) = self.reserve_core_writer() else {
+            return;
+        };
+
+        let pid = self.pid;
+        let write = move || writer.write_in_handler(pid, |_| Some(crashed));
+        // After an interrupt, the kill ends the writing.
+        interrupt::within(CORE_WRITE_TIMEOUT, tokio::task::spawn_blocking(write)).await;
+    }
+
+    /// Returns `None` if core files are off, or if this process has one.
+    fn reserve_core_writer(&self) -> Option<CoreWriter> {
+        let writer = self.core_writer.as_ref()?;
+        let is_reserved = writer.begin();
+        is_reserved.then(|| writer.clone())
+    }
+
+    /// Whether the process stands still because its core file is being written.
+    pub fn is_writing_core(&self) -> bool {
+        self.core_writer
+            .as_ref()
+            .is_some_and(CoreWriter::is_writing)
+    }
+
+    /// Takes the core file of a process that has ended. Returns `None` if the watch has seen no
+    /// crash, or if core files are off.
+    pub fn take_core(&self) -> Option<Result<CoreDump, CoreError>> {
+        self.core_writer.as_ref()?.take_result()
+    }
+
     /// Returns the crash location of a process that has exited for `reason`, if it is known.
     pub async fn report(&self, reason: &Reason) -> Option<CrashReport> {
         let site = self.take_site(reason)?;
@@ -216,11 +297,43 @@ impl CrashWatch {
 
 /// Traces a process, and adds each of its stops to `evidence`. Tracing ends if the process executes
 /// a program that is not traceable.
-fn attach_tracer(pid: u32, evidence: Arc<Mutex<CrashEvidence>>) -> Option<Tracer> {
+fn attach_tracer(
+    pid: u32,
+    evidence: Arc<Mutex<CrashEvidence>>,
+    core_writer: Option<CoreWriter>,
+) -> Option<Tracer> {
     Tracer::attach(pid, move |stop: &Stop| {
         evidence.lock().record_stop(stop);
+        if let Some(writer) = &core_writer {
+            write_core_if_crashed(pid, stop, &evidence, writer);
+        }
         stop.cause != StopCause::Exec || is_traceable(&processes::executable(pid))
     })
+}
+
+/// Writes the core file if this stop is the first one that shows a fatal crash.
+fn write_core_if_crashed(
+    pid: u32,
+    stop: &Stop,
+    evidence: &Mutex<CrashEvidence>,
+    writer: &CoreWriter,
+) {
+    if writer.has_begun() {
+        return;
+    }
+
+    let mut evidence = evidence.lock();
+    let crashed = evidence.crashed_thread.take();
+    let Some(crashed) = crashed.or_else(|| evidence.find_exiting_handler(stop)) else {
+        return;
+    };
+    // The I/O thread needs this lock, and a core file takes long.
+    drop(evidence);
+
+    let is_reserved = writer.begin();
+    if is_reserved {
+        writer.write_at_stop(pid, &crashed);
+    }
 }
 
 impl fmt::Debug for CrashWatch {

@@ -6,7 +6,11 @@ use crate::os::RegisterSnapshot;
 use crate::os::crash_notice::FrameRegisters;
 
 /// `NT_PRSTATUS` of `elf.h`.
-const GENERAL_REGISTERS: usize = 1;
+pub(super) const GENERAL_REGISTERS: usize = 1;
+/// `NT_PRFPREG` of `elf.h`.
+pub(super) const FLOATING_POINT_REGISTERS: usize = 2;
+/// Both sets of registers are smaller than this.
+const MAX_SET_BYTES: usize = 1024;
 
 /// Reads the registers of a stopped thread that the caller traces.
 pub(super) fn snapshot(tid: u32) -> io::Result<RegisterSnapshot> {
@@ -210,22 +214,33 @@ impl SyscallRegisters {
 fn read_general_registers(tid: u32) -> io::Result<libc::user_regs_struct> {
     // SAFETY: zeroes are valid registers.
     let mut general: libc::user_regs_struct = unsafe { std::mem::zeroed() };
+    // SAFETY: any bytes are valid registers.
+    unsafe { read_set_into(tid, GENERAL_REGISTERS, &mut general)? };
+    Ok(general)
+}
+
+/// Reads a set of registers of a stopped thread that the caller traces.
+pub(super) fn read_set(tid: u32, set: usize) -> io::Result<Vec<u8>> {
+    let mut bytes = [0_u8; MAX_SET_BYTES];
+    // SAFETY: any bytes are valid in an array of bytes.
+    let length = unsafe { read_set_into(tid, set, &mut bytes)? };
+    Ok(bytes[..length].to_vec())
+}
+
+/// Returns how many bytes the kernel has written.
+///
+/// # Safety
+/// Any bytes must be a valid `T`.
+unsafe fn read_set_into<T>(tid: u32, set: usize, target: &mut T) -> io::Result<usize> {
     let mut vector = libc::iovec {
-        iov_base: (&raw mut general).cast(),
-        iov_len: size_of_val(&general),
+        iov_base: std::ptr::from_mut(target).cast(),
+        iov_len: size_of::<T>(),
     };
 
-    // SAFETY: the kernel writes at most `iov_len` bytes, which is the size of the register struct.
-    let result = unsafe {
-        libc::ptrace(
-            libc::PTRACE_GETREGSET,
-            tid,
-            GENERAL_REGISTERS,
-            &raw mut vector,
-        )
-    };
+    // SAFETY: the kernel writes at most `iov_len` bytes, which is the size of `target`.
+    let result = unsafe { libc::ptrace(libc::PTRACE_GETREGSET, tid, set, &raw mut vector) };
     if result == -1 {
         return Err(io::Error::last_os_error());
     }
-    Ok(general)
+    Ok(vector.iov_len)
 }

@@ -57,7 +57,7 @@ pub(crate) struct SignalFrame {
     /// The alternate signal stack of the thread; empty if it has none.
     pub(crate) alternate_stack: Range<u64>,
     /// All general-purpose registers. They distinguish two faults at the same instruction.
-    general_registers: Vec<u8>,
+    pub(super) general_registers: Vec<u8>,
     /// The signals that were blocked before the handler was called.
     blocked_before: u64,
     /// The signal number, if it can be determined from the frame. The kernel stores the number only

@@ -13,6 +13,11 @@ pub(crate) fn run_state(tid: u32) -> Option<RunState> {
     ProcDir::Task(tid, tid).stat().ok()?.state()
 }
 
+/// Whether the thread has not ended. A main thread that has ended stays listed.
+pub(crate) fn is_alive(tid: u32) -> bool {
+    run_state(tid).is_some_and(|state| state != RunState::Ended)
+}
+
 /// The text of `/proc/TID/status`.
 pub(crate) struct ThreadStatus(ProcFields);
 

@@ -74,6 +74,7 @@ mod blocking;
     allow(unused, unreachable_pub, reason = "only a clock edits system calls")
 )]
 mod editor;
+mod freeze;
 mod halt;
 #[cfg(exec)]
 pub(crate) mod intercepted;
@@ -101,6 +102,7 @@ pub use editor::{
     RESTART_ALWAYS, RESTART_BY_ACTION, RESTART_UNLESS_HANDLED, SyscallEditor, SyscallMoment,
     SystemCall,
 };
+pub(crate) use freeze::freeze;
 pub(crate) use halt::Halt;
 use halt::HaltRequest;
 #[cfg(exec)]

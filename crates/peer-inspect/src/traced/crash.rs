@@ -7,6 +7,7 @@ use peer_base::diag::user_frames;
 use super::code::names::LineScope;
 use super::sample::Sample;
 use super::symbolize;
+use crate::core_dump::CrashingFrame;
 use crate::os::crash_notice::CrashNotice;
 
 /// Copies the stack of a crashing thread. The crashing process waits for the copy, and then exits.
@@ -27,13 +28,7 @@ pub fn describe_crash(crash: &Sample) -> CrashReport {
         .filter_map(|frame| frame.location.clone())
         .collect();
 
-    // After a stack overflow, the recursive call is to blame, and not the function that happened to
-    // reach the end of the stack.
-    let blamed_frames = if crash.has_overflowed() {
-        user_frames::from_recursive_call(&all_frames)
-    } else {
-        &all_frames
-    };
+    let blamed_frames = blamed_frames(crash, &all_frames);
     let location = blamed_frames
         .iter()
         .find(|frame| frame.is_user_code())
@@ -48,15 +43,42 @@ pub fn describe_crash(crash: &Sample) -> CrashReport {
     }
 }
 
+/// Finds the frame whose source location [`describe_crash`] reports.
+pub(super) fn find_blamed_frame(crash: &Sample) -> Option<CrashingFrame> {
+    let thread = symbolize::only_thread(crash, LineScope::AllCode)?;
+    let blamed = blamed_frames(crash, &thread.frames);
+    let skipped_count = thread.frames.len() - blamed.len();
+    let index = skipped_count + blamed.iter().position(StackFrame::is_user_code)?;
+
+    let address = thread.frame_addresses[index];
+    let inner_addresses = thread.frame_addresses[..index].iter().rev();
+    Some(CrashingFrame {
+        address,
+        inlined_calls: inner_addresses
+            .take_while(|inner| **inner == address)
+            .count(),
+    })
+}
+
+/// Returns the outer frames, among which the cause of the crash is. After a stack overflow, the
+/// recursive call is to blame, and not the function that happened to reach the end of the stack.
+fn blamed_frames<'a>(crash: &Sample, frames: &'a [StackFrame]) -> &'a [StackFrame] {
+    if crash.has_overflowed() {
+        user_frames::from_recursive_call(frames)
+    } else {
+        frames
+    }
+}
+
 /// Formats the lines for the crash dump.
 fn format_details(crash: &Sample, frames: &[StackFrame]) -> String {
     let status = |name| crash.status.get(name).unwrap_or("unknown");
 
-    let mut text = format!(
-        "  memory:       {}, at most {}\n",
-        status("VmRSS"),
-        status("VmHWM")
-    );
+    let mut text = String::new();
+    // A core file does not have the memory use.
+    if let Some(memory) = crash.status.get("VmRSS") {
+        text += &format!("  memory:       {memory}, at most {}\n", status("VmHWM"));
+    }
     text += &format!(
         "  threads:      {}\n  stack of the thread that ended it:\n",
         status("Threads")

@@ -92,7 +92,7 @@ impl fmt::Debug for Sample {
 }
 
 impl Sample {
-    fn new(
+    pub(super) fn new(
         threads: Vec<ThreadSample>,
         maps: String,
         executable: Executable,

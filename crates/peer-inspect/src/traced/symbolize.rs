@@ -93,6 +93,7 @@ impl Symbolizer {
         }
 
         let mut frames = Vec::new();
+        let mut frame_addresses = Vec::new();
         for raw_frame in &stack.frames {
             let source_frames = self.source_frames(raw_frame.address);
             // The last frame is the function into which the others were inlined.
@@ -105,11 +106,13 @@ impl Symbolizer {
                 physical.user_line = function.location.as_ref().map(|location| location.line);
             }
             frames.extend(source_frames);
+            frame_addresses.resize(frames.len(), raw_frame.address);
         }
 
         Thread {
             tid: thread.tid,
             frames,
+            frame_addresses,
             stack_pointer: thread.start,
             is_guessed: stack.is_guessed,
             physical_frames,

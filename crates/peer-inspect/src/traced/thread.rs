@@ -18,6 +18,8 @@ pub(super) struct Thread {
     pub(super) tid: Option<u32>,
     /// The stack frames, innermost first.
     pub(super) frames: Vec<StackFrame>,
+    /// The code address of each of `frames`. An inlined function shares it with its caller.
+    pub(super) frame_addresses: Vec<u64>,
     /// The frames of the functions that were not inlined, innermost first. An idle thread has only
     /// these, and no `frames`.
     pub(super) physical_frames: Vec<PhysicalFrame>,

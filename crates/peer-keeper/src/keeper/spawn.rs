@@ -55,6 +55,7 @@ pub(super) fn spawn(
         nice,
         umask: message.umask,
         open_files_limit: message.open_files_limit,
+        raises_core_limit: message.raises_core_limit,
         namespaces: &message.namespaces,
         interception,
         user: message.user.as_ref(),

@@ -50,6 +50,12 @@ pub(crate) struct SpawnPlan<'a> {
     pub(crate) umask: Option<u32>,
     /// The soft limit on open files of the new process.
     pub(crate) open_files_limit: u64,
+    /// Whether the new process may write a core file of any size that the hard limit allows.
+    #[cfg_attr(
+        not(linux_backend),
+        allow(dead_code, reason = "core files are not collected there")
+    )]
+    pub(crate) raises_core_limit: bool,
     /// The paths of the namespaces that the new process joins.
     #[cfg_attr(not(linux_backend), allow(dead_code, reason = "there are no networks"))]
     pub(crate) namespaces: &'a [String],

@@ -9,13 +9,15 @@ use peer_base::diag::stack_frame::StackFrame;
 use peer_base::diag::stacks::{NodeStacks, StackGroup};
 use peer_base::text::sanitize;
 
+use super::crashes::{self, ListedCrash};
 use super::node_facts;
 use super::timeline::FORMAT_VERSION;
 use crate::cause::first_cause::{CauseClass, Finding};
 use crate::cause::node_facts::LogMessage;
 use crate::cause::ranking::Diagnosis;
+use crate::facts::crash::Core;
 use crate::facts::description::PeerDescription;
-use crate::facts::files::{CoreFile, FileEntry, SourceExcerpt};
+use crate::facts::files::{FileEntry, SourceExcerpt};
 use crate::foreign::log_groups::LineClass;
 use crate::json::object::JsonObject;
 use crate::json::result_json::{self, path_text};
@@ -56,6 +58,7 @@ pub(super) fn render_summary(
         .map(|comment| sanitized(comment))
         .collect();
 
+    let crashes = crashes::list(&facts.crashes);
     let violation = &facts.violation;
     let cycle: Vec<_> = violation.cycle.iter().map(dependency_json).collect();
     let workloads: Vec<_> = facts
@@ -100,7 +103,8 @@ pub(super) fn render_summary(
         .with("attachments", &*facts.attachments)
         .with_some("directory", attempt.directory.as_deref().map(path_text))
         .with_all("files", facts.files.iter().map(file_json))
-        .with_all("cores", facts.cores.iter().map(core_json))
+        .with_all("crashes", crashes.iter().map(crash_json))
+        .with_all("cores", crashes.iter().filter_map(core_json))
         .to_line()
 }
 
@@ -283,12 +287,33 @@ fn file_json(file: &FileEntry) -> JsonObject<'_> {
         .with_some("note", file.note.as_deref())
 }
 
-fn core_json(core: &CoreFile) -> JsonObject<'_> {
+fn crash_json<'a>(listed: &'a ListedCrash<'_>) -> JsonObject<'a> {
+    let crash = listed.crash;
+    let location = crash.node.crash_location.as_ref();
     JsonObject::default()
-        .with("node", core.node.as_str())
-        .with_some("source", core.path.as_deref().map(path_text))
-        .with_some("command", core.command.as_deref().ok())
-        .with_some("note", core.command.clone().err())
+        .with("node", listed.node_name())
+        .with("number", crash.number)
+        .with("at", crash.ended_at().as_secs_f64())
+        .with("reason", sanitized(listed.reason()))
+        .with_some("location", location.map(Location::to_string))
+        .with("dump", listed.dump_file.as_str())
+        .with_some("core", listed.core_path())
+}
+
+fn core_json<'a>(listed: &'a ListedCrash<'_>) -> Option<JsonObject<'a>> {
+    let source = match listed.crash.core.as_ref()? {
+        Core::Stored(core) => core.source.as_deref(),
+        Core::OnMachine { path, .. } => path.as_deref(),
+        Core::Missing(_) => None,
+    };
+    let object = JsonObject::default()
+        .with("node", listed.node_name())
+        .with("dump", listed.dump_file.as_str())
+        .with_some("path", listed.core_path())
+        .with_some("source", source.map(path_text))
+        .with_some("command", listed.core_command())
+        .with_some("note", listed.core_note());
+    Some(object)
 }
 
 fn sanitized(text: &str) -> String {

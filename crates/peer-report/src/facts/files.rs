@@ -28,16 +28,6 @@ pub struct LogFile {
     pub last_messages: Vec<String>,
 }
 
-/// The core file of a node that a signal killed.
-#[derive(Clone, Debug, Serialize)]
-pub struct CoreFile {
-    pub node: String,
-    pub path: Option<PathBuf>,
-    pub program: PathBuf,
-    /// The debugger command that opens the core file, or the reason why there is no core file.
-    pub command: Result<String, String>,
-}
-
 /// The source code around a location.
 #[derive(Clone, Debug, Serialize)]
 pub struct SourceExcerpt {

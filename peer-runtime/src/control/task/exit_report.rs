@@ -5,11 +5,14 @@ use std::time::{Duration, Instant};
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::format_duration;
+use peer_report::facts::description::PeerDescription;
 use peer_report::facts::timeline::ActivityKind;
 
 use crate::options::{PeerDown, ReadyCondition, Shutdown};
-use crate::output::exit_explanation::{self, ExitExplanation};
-use crate::snapshot::describe;
+use crate::output::exit_explanation::{self, ExitExplanation, format_exit};
+use crate::snapshot::file_search::is_from_workspace;
+use crate::snapshot::{describe, describe_calls};
+use crate::state::crash_log::{CoreEvidence, CrashRecord};
 use crate::state::incarnation::Incarnation;
 use crate::state::peer_state::PeerState;
 use crate::verdicts::ending::{ExitCause, ProcessEnding};
@@ -40,10 +43,11 @@ pub(super) fn linkage_of_linked_peer(peer: &Incarnation, ending: &ProcessEnding)
     }
 }
 
-/// Records the incidents of an exit, sets the state to `Down`, and fails the calls in flight.
+/// Records the incidents and the evidence of an exit, sets the state to `Down`, and fails the calls in flight.
 pub(crate) fn publish(
     peer: &Incarnation,
     ending: ProcessEnding,
+    core: Option<CoreEvidence>,
     exit_began_at: Instant,
     linkage: ScopeLinkage,
 ) {
@@ -52,6 +56,7 @@ pub(crate) fn publish(
 
     record_crashed_children(peer);
     let unexpected_exit = record_unexpected_exit(peer, ending, exit_began_at, linkage);
+    record_crash(peer, ending, unexpected_exit.clone(), core);
     peer.activities
         .add(ActivityKind::End, reason.to_string().into(), exit_began_at);
 
@@ -91,6 +96,38 @@ pub(super) fn record_crashed_children(peer: &Incarnation) {
             crashes: peer.identity.options.given.crashes,
         });
     }
+}
+
+/// Keeps the evidence of a process that has crashed, whatever the verdict on that crash is.
+fn record_crash(
+    peer: &Incarnation,
+    ending: &ProcessEnding,
+    exit: Option<Arc<UnexpectedExit>>,
+    core: Option<CoreEvidence>,
+) {
+    let has_failed = matches!(ending.cause(), ExitCause::Crash | ExitCause::FailedStop);
+    if !has_failed && core.is_none() {
+        return;
+    }
+
+    let explanation = match &exit {
+        Some(exit) => exit.explanation.clone(),
+        None => peer.explanation(&ending.exit),
+    };
+    let state = PeerState::Down(ending.exit.clone());
+    let node = PeerDescription {
+        crash: Some(format_exit(&ending.exit, explanation.as_ref())),
+        crash_location: explanation.and_then(|explanation| explanation.location),
+        calls: describe_calls(&peer.link.calls.in_flight()),
+        is_foreign: !is_from_workspace(peer),
+        ..describe(peer, &state, "")
+    };
+    peer.crash_log.add(CrashRecord {
+        node,
+        lifetime: peer.identity.spawned_at..=Instant::now(),
+        core,
+        exit,
+    });
 }
 
 /// Adds the exit to the incidents. Returns `None` if the process has ended as requested.

@@ -11,9 +11,11 @@ use peer_base::util::timeouts::BACKTRACE_TIMEOUT;
 use peer_inspect::{InspectionBudget, RemoteFunctionPaths, Stacks};
 use peer_node::protocol::wire::message::BootSpec;
 
+use super::crash_core;
 use crate::options::ReadyCondition;
 use crate::options::peer_kind::{Dialect, PeerKind};
 use crate::state::address;
+use crate::state::crash_log::CoreEvidence;
 use crate::state::incarnation::Incarnation;
 use crate::verdicts::ending::{ExitCause, KILLED_BY_SIGKILL, ProcessEnding};
 
@@ -47,6 +49,7 @@ pub(super) async fn diagnose_exit(
     peer: &Incarnation,
     ending: &ProcessEnding,
     crash_handler: CrashHandler,
+    core: Option<&CoreEvidence>,
 ) {
     let site = &peer.crash_site;
     note_readiness_probe(peer);
@@ -67,6 +70,8 @@ pub(super) async fn diagnose_exit(
     }
 
     if let Some(report) = peer.process.crash_report(&ending.exit).await {
+        site.set_report(report);
+    } else if let Some(report) = crash_core::read_stack(core).await {
         site.set_report(report);
     } else if let Some(hint) = exit_hint(peer, &ending.exit, crash_handler) {
         site.set_explanation(hint);

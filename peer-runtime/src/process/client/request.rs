@@ -74,6 +74,8 @@ pub struct SpawnRequest {
     pub user: Option<os::UserCredentials>,
     /// Whether the descendants of the process run on after it has exited.
     pub keeps_descendants: bool,
+    /// Whether the process is a node that waits for its origin when it crashes.
+    pub announces_crashes: bool,
 }
 
 impl SpawnRequest {
@@ -92,6 +94,7 @@ impl SpawnRequest {
             intercept: None,
             user: None,
             keeps_descendants: false,
+            announces_crashes: false,
         }
     }
 
@@ -133,6 +136,7 @@ impl SpawnRequest {
             env,
             umask: processes::own_umask(),
             open_files_limit: os::open_files::user_limit(),
+            raises_core_limit: false,
             is_directory_required: self.current_dir.is_some(),
             has_own_stderr: self.output != OutputPipes::Inherited,
             is_guard: false,

@@ -19,6 +19,7 @@ use crate::output::transcript::LogAccess;
 use crate::scope::panics::{OutputCollection, TestPanics};
 use crate::snapshot::PeerSnapshot;
 use crate::state::address;
+use crate::state::crash_log::CrashLog;
 use crate::util::bounded_log::BoundedLog;
 use crate::verdicts::fault_band::FaultBand;
 
@@ -55,6 +56,7 @@ pub(super) struct ReportRecords {
     attachments: Mutex<Vec<BundleAttachment>>,
     dumps: Mutex<Vec<FailureDump>>,
     panics: TestPanics,
+    crashes: Arc<CrashLog>,
     test_started_at: Mutex<Option<Instant>>,
     shared_servers: Mutex<SharedServers>,
     /// The names of the clusters that have begun to start.
@@ -71,6 +73,7 @@ impl ReportRecords {
             attachments: Mutex::default(),
             dumps: Mutex::default(),
             panics: TestPanics::new(),
+            crashes: Arc::default(),
             test_started_at: Mutex::default(),
             shared_servers: Mutex::default(),
             cluster_names: Mutex::default(),
@@ -167,6 +170,11 @@ impl Scope {
             .into_iter()
             .map(with_waits)
             .collect()
+    }
+
+    /// The crashes of the scope's peers, including those that are still to come.
+    pub fn crash_log(&self) -> Arc<CrashLog> {
+        Arc::clone(&self.0.records.crashes)
     }
 
     /// The handles of all peers that were started in the scope.

@@ -14,6 +14,7 @@ use std::time::Duration;
 use peer_base::util::timeouts::PENDING_INPUT_TIMEOUT;
 
 use crate::os::stack_copy::UnwindRegisters;
+use crate::os::thread_state::ThreadState;
 
 pub(super) struct HaltRequest {
     pub(super) tids: Vec<u32>,
@@ -36,6 +37,8 @@ pub(crate) struct Halt {
 pub(crate) struct HaltedThread {
     pub(crate) tid: u32,
     pub(crate) registers: UnwindRegisters,
+    /// All registers, for a core file.
+    pub(crate) state: ThreadState,
 }
 
 /// The tracing thread drops this sender when it has resumed the threads. It never sends on it.

@@ -13,7 +13,7 @@ use std::ptr;
 use std::sync::OnceLock;
 
 use rustix::io::Errno;
-use rustix::process::Pid;
+use rustix::process::{Pid, Resource, getrlimit, setrlimit};
 
 use super::exec_stop;
 use super::namespaces::NamespacesToJoin;
@@ -170,6 +170,9 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), SpawnFailure> {
     }
 
     set_tag(plan.tag);
+    if plan.raises_core_limit {
+        raise_core_limit();
+    }
     plan.set_priority_and_umask();
     unblock_signals();
     if let Some(intercept) = &plan.interception {
@@ -197,6 +200,14 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), SpawnFailure> {
     // keeper.
     open_files::set_soft_limit(plan.open_files_limit);
     Err(execute(context, program_fd))
+}
+
+/// Does what `ulimit -c unlimited` does, as far as the hard limit allows.
+fn raise_core_limit() {
+    let mut limit = getrlimit(Resource::Core);
+    limit.current = limit.maximum;
+    // A process may always raise its soft limit to its hard limit.
+    let _ = setrlimit(Resource::Core, limit);
 }
 
 /// Stores the tag that identifies this peer's descendants. If this fails, they can be found only

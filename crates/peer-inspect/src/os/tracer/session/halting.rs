@@ -10,6 +10,7 @@ use peer_base::util::timeouts::THREAD_STOP_TIMEOUT;
 use super::Session;
 use crate::os::ptrace::{self, StopCause, ThreadEvent};
 use crate::os::registers;
+use crate::os::thread_state::ThreadState;
 use crate::os::tracer::halt::{HaltRequest, HaltedThread};
 
 /// How many stops it can take to detach from a thread. The thread may stop at the beginning of a
@@ -132,6 +133,9 @@ impl Session {
 
 /// Returns `None` if the thread is not stopped by this tracer.
 fn read_halted_thread(tid: u32) -> Option<HaltedThread> {
-    let registers = registers::snapshot(tid).ok()?.for_unwinding();
-    Some(HaltedThread { tid, registers })
+    Some(HaltedThread {
+        tid,
+        registers: registers::snapshot(tid).ok()?.for_unwinding(),
+        state: ThreadState::of_stopped(tid)?,
+    })
 }

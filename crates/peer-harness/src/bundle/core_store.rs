@@ -1,0 +1,233 @@
+//! The folder in which a run stores core files, executables and libraries, each only once.
+//!
+//! Bundles get hard links to these files. So a bundle is complete by itself, also in an archive
+//! that knows no links, and many failures of one executable take its disk space only once.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
+
+use peer_base::text::sizes::format_bytes;
+use peer_runtime::os::procfs::ProcDir;
+use peer_runtime::process::core_settings::LIMIT_VARIABLE;
+use peer_runtime::util::files::is_at;
+use peer_runtime::util::locked_file::LockedFile;
+use rustix::fs::{AtFlags, CWD, FlockOperation, SeekFrom, flock};
+use rustix::io::Errno;
+
+/// The name of the folder in the directory of the run. It is hidden, so that uploads leave it out.
+const FOLDER: &str = ".cores";
+const LOCK_FILE: &str = "lock";
+/// The name of a file while it is being copied.
+const PARTIAL_FILE: &str = "partial";
+
+/// The unit of `st_blocks`.
+const BLOCK_BYTES: u64 = 512;
+const BUFFER_BYTES: usize = 1 << 20;
+/// The free disk space, in bytes, that must remain, so that reports can still be written.
+const RESERVED_DISK_BYTES: u64 = 32 << 20;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum StoreError {
+    #[error(
+        "with it, the core files of this run would exceed their limit of {}; raise {LIMIT_VARIABLE}",
+        format_bytes(*.0)
+    )]
+    OverLimit(u64),
+    #[error("the disk has no room for it")]
+    DiskFull,
+    #[error("cannot store it: {0}")]
+    Io(#[from] io::Error),
+}
+
+/// The store of a run. All test processes of the run share it, so it is locked while this exists.
+pub(super) struct CoreStore {
+    folder: PathBuf,
+    limit_bytes: u64,
+    _lock: LockedFile,
+}
+
+impl CoreStore {
+    pub(super) fn lock(run: &Path, limit_bytes: u64) -> io::Result<Self> {
+        let folder = run.join(FOLDER);
+        match fs::create_dir(&folder) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
+            _ => {}
+        }
+
+        let file = File::create(folder.join(LOCK_FILE))?;
+        flock(&file, FlockOperation::LockExclusive).map_err(io::Error::from)?;
+        Ok(Self {
+            folder,
+            limit_bytes,
+            _lock: LockedFile { file },
+        })
+    }
+
+    /// Stores `file` unless an equal one is there, and returns the path of the stored one.
+    pub(super) fn add(&self, file: &File) -> Result<PathBuf, StoreError> {
+        let metadata = file.metadata()?;
+        let mut number = 1;
+        let path = loop {
+            // Only files of the same length can be equal.
+            let path = self.folder.join(format!("{}.{number}", metadata.len()));
+            if !path.exists() {
+                break path;
+            }
+            if is_at(file, &path) || are_equal(file, &File::open(&path)?)? {
+                return Ok(path);
+            }
+            number += 1;
+        };
+
+        let needed_bytes = metadata.len().min(metadata.blocks() * BLOCK_BYTES);
+        if self.used_bytes()? + needed_bytes > self.limit_bytes {
+            return Err(StoreError::OverLimit(self.limit_bytes));
+        }
+
+        // A file with a name is the user's, who may still change it.
+        let is_unnamed = metadata.nlink() == 0;
+        if !is_unnamed || link_unnamed(file, &path).is_err() {
+            self.copy_in(file, &path, needed_bytes)?;
+        }
+        Ok(path)
+    }
+
+    fn used_bytes(&self) -> io::Result<u64> {
+        let mut bytes = 0;
+        for entry in fs::read_dir(&self.folder)? {
+            bytes += entry?.metadata()?.blocks() * BLOCK_BYTES;
+        }
+        Ok(bytes)
+    }
+
+    /// Copies `file` to `path`, which appears only when it is complete.
+    ///
+    /// Proof of ownership: only the holder of the lock has a partial file in this folder.
+    fn copy_in(&self, file: &File, path: &Path, needed_bytes: u64) -> Result<(), StoreError> {
+        let disk = rustix::fs::statvfs(&self.folder).map_err(io::Error::from)?;
+        if disk.f_bavail.saturating_mul(disk.f_frsize) < needed_bytes + RESERVED_DISK_BYTES {
+            return Err(StoreError::DiskFull);
+        }
+
+        let partial = self.folder.join(PARTIAL_FILE);
+        let copied = copy_with_holes(file, &partial).and_then(|()| fs::rename(&partial, path));
+        if copied.is_err() {
+            // Return the error of the copy even if the removal fails.
+            let _ = fs::remove_file(partial);
+        }
+        Ok(copied?)
+    }
+}
+
+/// Makes a stored file appear at `path` in a bundle.
+pub(super) fn link_or_copy(stored: &Path, path: &Path) -> io::Result<()> {
+    // Some file systems have no hard links.
+    fs::hard_link(stored, path).or_else(|_| copy_with_holes(&File::open(stored)?, path))
+}
+
+/// Gives a name to a file that was created with `O_TMPFILE`. Fails for a removed file, and for one on
+/// another file system.
+fn link_unnamed(file: &File, path: &Path) -> rustix::io::Result<()> {
+    let descriptor = ProcDir::Own.descriptor_path(file.as_raw_fd());
+    rustix::fs::linkat(CWD, descriptor, CWD, path, AtFlags::SYMLINK_FOLLOW)
+}
+
+/// Copies into a new file, which gets the same permissions as the rest of the bundle. The kernel's
+/// core file is readable only by its owner, and `fs::copy` would preserve that.
+fn copy_with_holes(from: &File, to: &Path) -> io::Result<()> {
+    let to = File::create(to)?;
+    let mut buffer = vec![0; BUFFER_BYTES];
+
+    let mut position = 0;
+    loop {
+        position = match rustix::fs::seek(from, SeekFrom::Data(position)) {
+            Ok(data_start) => data_start,
+            // Only a hole is left.
+            Err(Errno::NXIO) => return to.set_len(from.metadata()?.len()),
+            Err(error) => return Err(error.into()),
+        };
+
+        let data_end = rustix::fs::seek(from, SeekFrom::Hole(position))?;
+        while position < data_end {
+            let length = (data_end - position).min(BUFFER_BYTES as u64);
+            let bytes = &mut buffer[..length as usize];
+            from.read_exact_at(bytes, position)?;
+            to.write_all_at(bytes, position)?;
+            position += length;
+        }
+    }
+}
+
+/// Compares two files of the same length.
+fn are_equal(left: &File, right: &File) -> io::Result<bool> {
+    let file_length = left.metadata()?.len();
+    let mut left_buffer = vec![0; BUFFER_BYTES];
+    let mut right_buffer = vec![0; BUFFER_BYTES];
+
+    for position in (0..file_length).step_by(BUFFER_BYTES) {
+        let length = (file_length - position).min(BUFFER_BYTES as u64) as usize;
+        left.read_exact_at(&mut left_buffer[..length], position)?;
+        right.read_exact_at(&mut right_buffer[..length], position)?;
+        if left_buffer[..length] != right_buffer[..length] {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use peer_base::text::unique_name::random_name;
+
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    /// A run directory with a store, which the test removes.
+    fn new_store(limit_bytes: u64) -> (PathBuf, CoreStore) {
+        let run = std::env::temp_dir().join(random_name("peer-core-store"));
+        fs::create_dir(&run).unwrap();
+        let store = CoreStore::lock(&run, limit_bytes).unwrap();
+        (run, store)
+    }
+
+    fn file_with(run: &Path, content: &[u8]) -> File {
+        let path = run.join(random_name("original"));
+        fs::write(&path, content).unwrap();
+        File::open(path).unwrap()
+    }
+
+    #[test]
+    fn equal_files_are_stored_once_and_count_once() {
+        let (run, store) = new_store(5 * MIB);
+        let content = vec![1; 2 * MIB as usize];
+        let mut other_content = content.clone();
+        other_content[content.len() - 1] = 2;
+
+        let first = store.add(&file_with(&run, &content)).unwrap();
+        let other = store.add(&file_with(&run, &other_content)).unwrap();
+        assert_eq!(store.add(&file_with(&run, &content)).unwrap(), first);
+        assert_eq!(fs::read(first).unwrap(), content);
+        assert_eq!(fs::read(other).unwrap(), other_content);
+
+        let third = store.add(&file_with(&run, &vec![3; 2 * MIB as usize]));
+        assert!(matches!(third, Err(StoreError::OverLimit(_))), "{third:?}");
+        fs::remove_dir_all(run).unwrap();
+    }
+
+    #[test]
+    fn holes_are_kept_and_do_not_count() {
+        let (run, store) = new_store(MIB);
+        let sparse = File::create_new(run.join("sparse")).unwrap();
+        sparse.write_all_at(b"data", 20 * MIB).unwrap();
+        sparse.set_len(40 * MIB).unwrap();
+
+        let stored = store.add(&sparse).unwrap();
+        assert!(store.used_bytes().unwrap() < MIB);
+        assert!(fs::read(stored).unwrap() == fs::read(run.join("sparse")).unwrap());
+        fs::remove_dir_all(run).unwrap();
+    }
+}

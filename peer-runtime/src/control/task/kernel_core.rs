@@ -1,0 +1,237 @@
+//! Finds the core file that the kernel has written for a process. core(5) describes where it goes.
+//!
+//! The name of a core file proves nothing: with the default pattern `core`, all processes with the
+//! same working directory use the same name, and each replaces the file of the last. So each
+//! candidate is opened once, and everything is read from that descriptor, beginning with the id of
+//! its process.
+
+use std::collections::VecDeque;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use peer_inspect::{CoreContents, CoreDump};
+use rustix::fs::{Mode, OFlags};
+use rustix::process::{Resource, getrlimit};
+
+use crate::process::core_settings::CORES_VARIABLE;
+use crate::resources::is_link_to_moved_dir;
+use crate::state::crash_log::CoreEvidence;
+use crate::util::files::is_at;
+
+/// How many entries of a scope's directory are searched.
+const MAX_SEARCHED_ENTRIES: usize = 10_000;
+
+pub(super) struct KernelCoreSearch {
+    /// The value of `kernel.core_pattern`.
+    pub(super) pattern: String,
+    pub(super) pid: u32,
+    /// The session that the spawned process leads. If that process is a prefix such as `timeout`,
+    /// the server is another member.
+    pub(super) session: u32,
+    pub(super) signal: i32,
+    pub(super) modified_since: SystemTime,
+    /// The working directory in which the process has started.
+    pub(super) directory: PathBuf,
+    /// The process may have changed into one of these, or into a folder of `scope_directory`.
+    pub(super) mentioned_paths: Vec<PathBuf>,
+    pub(super) scope_directory: Option<PathBuf>,
+    pub(super) are_cores_wanted: bool,
+    pub(super) is_limit_raised: bool,
+}
+
+struct Candidate {
+    path: PathBuf,
+    file: File,
+    contents: CoreContents,
+}
+
+/// What is known about a core file that was not found.
+#[derive(Clone, Copy, Debug, Default)]
+struct Absence {
+    /// Whether the process's limit on the size of core files was above 0.
+    is_allowed: bool,
+    /// Whether its hard limit was 0.
+    is_forbidden: bool,
+    /// Whether a new core file of another process is in its place.
+    has_foreign_core: bool,
+}
+
+impl KernelCoreSearch {
+    pub(super) fn run(&self) -> CoreEvidence {
+        let user_limit = getrlimit(Resource::Core);
+        let has_user_allowed = user_limit.current != Some(0);
+
+        let mut candidates = self.candidates();
+        let own = self.choose(candidates.iter().map(|candidate| &candidate.contents));
+        match own {
+            Some(index) => {
+                let is_only_for_us = self.is_limit_raised && !has_user_allowed;
+                candidates.swap_remove(index).open(is_only_for_us)
+            }
+            None => self.explain_absence(Absence {
+                is_allowed: has_user_allowed || self.is_limit_raised,
+                is_forbidden: user_limit.maximum == Some(0),
+                has_foreign_core: !candidates.is_empty(),
+            }),
+        }
+    }
+
+    /// Returns the index of the core file that shows the peer's crash.
+    fn choose<'a>(
+        &self,
+        mut cores: impl Iterator<Item = &'a CoreContents> + Clone,
+    ) -> Option<usize> {
+        if let Some(index) = cores.clone().position(|core| core.pid == self.pid) {
+            return Some(index);
+        }
+        // A prefix reports the signal that has killed its child.
+        cores.position(|core| core.session == self.session && core.signal == self.signal)
+    }
+
+    /// Returns the program or the socket that receives core files, if the pattern names one.
+    fn handler(&self) -> Option<&str> {
+        let command = self.pattern.strip_prefix(['|', '@'])?;
+        command.split_whitespace().next()
+    }
+
+    /// Opens the core files that the pattern allows, and that are not older than the process.
+    fn candidates(&self) -> Vec<Candidate> {
+        if self.handler().is_some() {
+            return Vec::new();
+        }
+        let pattern = Path::new(&self.pattern);
+        let pattern_folder = pattern.parent().unwrap_or(Path::new(""));
+        let pattern_name = pattern.file_name().unwrap_or_default().to_string_lossy();
+        let name_start = pattern_name.split('%').next().unwrap_or_default();
+
+        // The kernel resolves a relative pattern against the working directory of the process.
+        let mut paths = list_folder(&self.directory.join(pattern_folder));
+        if pattern.is_relative() {
+            for folder in &self.mentioned_paths {
+                paths.extend(list_folder(&folder.join(pattern_folder)));
+            }
+            if let Some(directory) = &self.scope_directory {
+                paths.extend(list_tree(directory));
+            }
+        }
+
+        let has_matching_name = |path: &PathBuf| {
+            let name = path.file_name().unwrap_or_default();
+            name.as_encoded_bytes().starts_with(name_start.as_bytes())
+        };
+        paths
+            .into_iter()
+            .filter(has_matching_name)
+            .filter_map(|path| Candidate::read(path, self.modified_since))
+            .collect()
+    }
+
+    fn explain_absence(&self, absence: Absence) -> CoreEvidence {
+        let pattern = &self.pattern;
+        let why = match self.handler() {
+            _ if !absence.is_allowed && !self.are_cores_wanted => {
+                format!("run the tests with {CORES_VARIABLE}=1")
+            }
+            _ if absence.is_forbidden => "only the kernel can write one for this process, and the \
+                                          hard limit forbids that; see `ulimit -Hc`"
+                .to_owned(),
+            // Only the limit of a node stays as it is.
+            _ if !absence.is_allowed => "the crash handler of the node has not run; run the tests \
+                                         with PEER_TRACE=1, or after `ulimit -c unlimited`"
+                .to_owned(),
+            Some(handler) if handler.contains("systemd") => {
+                return CoreEvidence::Command(format!("coredumpctl gdb {}", self.pid));
+            }
+            Some(handler) => format!(
+                "the kernel has passed it to `{handler}`; to get a file instead, run \
+                 `sudo sysctl kernel.core_pattern=core.%p`"
+            ),
+            None if absence.has_foreign_core && !pattern.contains("%p") => format!(
+                "kernel.core_pattern is `{pattern}`, and the file with that name belongs to another \
+                 process; start the peer with `own_dir: true`, or run \
+                 `sudo sysctl kernel.core_pattern=core.%p`"
+            ),
+            None => format!(
+                "the kernel has written none for process {} in `{}`; kernel.core_pattern is \
+                 `{pattern}`, and core(5) lists the possible reasons",
+                self.pid,
+                self.directory.display()
+            ),
+        };
+        CoreEvidence::Missing(why)
+    }
+}
+
+impl Candidate {
+    fn read(path: PathBuf, modified_since: SystemTime) -> Option<Self> {
+        let metadata = path.symlink_metadata().ok()?;
+        if !metadata.is_file() || metadata.modified().ok()? < modified_since {
+            return None;
+        }
+
+        // A peer of another user may have replaced the file by now.
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        let file = File::from(rustix::fs::open(&path, flags, Mode::empty()).ok()?);
+        let contents = CoreDump::read_contents(&file)?;
+        Some(Self {
+            path,
+            file,
+            contents,
+        })
+    }
+
+    /// Turns the core file of the peer into evidence. If it exists only because this library has
+    /// raised the limit, its name is removed, so that the user's directory stays as it was.
+    ///
+    /// Proof of ownership: the file has the id of the peer's process or session, is not older than
+    /// that process, and the path still leads to it.
+    fn open(self, is_only_for_us: bool) -> CoreEvidence {
+        let length = self.file.metadata().map_or(0, |metadata| metadata.len());
+        if is_only_for_us && is_at(&self.file, &self.path) {
+            // After an error, the file stays where the kernel has put it.
+            let _ = fs::remove_file(&self.path);
+        }
+
+        if length < self.contents.expected_length() {
+            return CoreEvidence::Missing(format!(
+                "the kernel has cut `{}` short; see `ulimit -c`, and the free disk space",
+                self.path.display()
+            ));
+        }
+        CoreEvidence::Open {
+            dump: Arc::new(CoreDump::new(self.file, self.contents)),
+            path: (!is_only_for_us).then_some(self.path),
+        }
+    }
+}
+
+fn list_folder(folder: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path()).collect()
+}
+
+/// Lists the entries below `directory`, breadth first. Of the links, only those that lead to the
+/// moved directory of a peer are followed.
+fn list_tree(directory: &Path) -> Vec<PathBuf> {
+    let mut paths = Vec::new();
+    let mut folders = VecDeque::from([directory.to_owned()]);
+    while let Some(folder) = folders.pop_front()
+        && paths.len() < MAX_SEARCHED_ENTRIES
+    {
+        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+            let path = entry.path();
+            let is_folder = entry.file_type().is_ok_and(|kind| kind.is_dir());
+            if is_folder || is_link_to_moved_dir(&path) {
+                folders.push_back(path);
+            } else {
+                paths.push(path);
+            }
+        }
+    }
+    paths
+}
+
+#[cfg(test)]
+mod tests;
