@@ -18,3 +18,5 @@ mod run_turns;
 mod spawn;
 pub(crate) mod task;
 pub(crate) mod tool;
+
+pub use task::lost_profile::ON_LOST_PROFILE;

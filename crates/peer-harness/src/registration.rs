@@ -7,7 +7,7 @@ use peer_node::protocol::registry;
 use peer_runtime::hook::{HarnessCallbacks, PEER_HARNESS};
 use peer_runtime::os::BeforeMain;
 
-use super::{declare, everywhere, fixture_process, plain_test, variable_check};
+use super::{coverage_note, declare, everywhere, fixture_process, plain_test, variable_check};
 
 #[linkme::distributed_slice(PEER_HARNESS)]
 static HARNESS: HarnessCallbacks = HarnessCallbacks {
@@ -34,4 +34,6 @@ fn before_main_of_origin(start: &BeforeMain, args: &[OsString]) {
     variable_check::share_uses_across_run();
     fixture_process::serve_if_asked(start, args);
     variable_check::check_environment(args);
+    // A fixture process must not claim the note, because the user does not see its output.
+    coverage_note::watch_for_lost_profiles();
 }

@@ -49,9 +49,14 @@ fn suppress_unused_line(name: &str) {
 
 /// Prints a line about the setup of the run, unless a process of the run has printed it.
 pub(crate) fn print_once_per_run(line: String) {
-    let is_first = once_per_run::try_claim(&line);
+    print_first_of_kind(&line, &line);
+}
+
+/// Like [`print_once_per_run`], for lines that differ in their details.
+pub(crate) fn print_first_of_kind(kind: &str, line: &str) {
+    let is_first = once_per_run::try_claim(kind);
     if is_first {
-        print_line(line);
+        print_line(line.to_owned());
     }
 }
 

@@ -53,6 +53,7 @@ mod executable_check;
 mod exit_report;
 pub(crate) mod leaks;
 pub(crate) mod link_tasks;
+pub(super) mod lost_profile;
 mod outliving;
 mod post_mortem;
 mod stopping;
@@ -183,6 +184,7 @@ impl ControlTask {
         peer.console.finish();
         self.apply_announcements(&mut ending);
         post_mortem::diagnose_exit(&peer, &ending, crash_handler).await;
+        lost_profile::check(&peer, &self.launch_spec.request);
 
         link_tasks.stop_maintenance();
         if let Some(disk) = &self.launch_spec.disk {
