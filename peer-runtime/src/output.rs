@@ -13,6 +13,7 @@ pub(crate) mod journal;
 pub(crate) mod line;
 pub(crate) mod line_reader;
 pub(crate) mod line_splitter;
+pub(crate) mod memory_at_kill;
 pub(crate) mod progress;
 pub(crate) mod tail;
 pub(crate) mod transcript;

@@ -14,6 +14,7 @@ use peer_report::facts::description::PeerDescription;
 
 use crate::link::pending_calls::{CallInFlight, ReturnedErr};
 use crate::output::exit_explanation::format_exit;
+use crate::output::memory_at_kill;
 use crate::state::address;
 use crate::state::incarnation::Incarnation;
 use crate::state::peer_state::PeerState;
@@ -213,7 +214,10 @@ pub(crate) fn describe(
         crash = Some(format_exit(reason, explanation.as_ref()));
         crash_location = explanation.and_then(|explanation| explanation.location);
     }
-    let (crash_details, crash_frames) = peer.crash_site.details();
+    let (mut crash_details, crash_frames) = peer.crash_site.details();
+    if let Some(memory) = peer.process.oom_watch.memory() {
+        crash_details += &memory_at_kill::format_details(memory);
+    }
 
     PeerDescription {
         id: peer.identity.id(),

@@ -14,9 +14,11 @@
     reason = "this is the one place for it; each block says why it is sound"
 )]
 
+pub mod cgroup;
 mod image;
 pub mod processes;
 pub mod procfs;
+pub mod reached_limit;
 
 mod unix;
 pub use unix::*;

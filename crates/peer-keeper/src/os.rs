@@ -13,7 +13,8 @@ mod children;
 pub mod directory;
 pub mod process_tag;
 pub use children::{
-    ChildExit, PreExecHook, PreExecHookFactory, SpawnFailure, SpawnStep, UserCredentials,
+    ChildExit, KilledProcess, PreExecHook, PreExecHookFactory, SpawnFailure, SpawnStep,
+    UserCredentials,
 };
 pub(crate) use children::{FIRST_NON_STDIO_FD, SpawnPlan, peek_exited_child};
 

@@ -9,7 +9,7 @@ use crate::os::UserCredentials;
 use crate::os::process_tag::ProcessTag;
 use crate::os::segments::SharedMemorySegment;
 pub use crate::os::tree::{KEEPER_ARGUMENT, LeakedAncestor, LeakedProcess};
-pub use crate::os::{ChildExit, SpawnFailure, SpawnStep};
+pub use crate::os::{ChildExit, KilledProcess, SpawnFailure, SpawnStep};
 pub use peer_inspect::{CheckDepth, Condition, TracingNote};
 
 /// The frame limit. It exceeds the kernel's size limit for the arguments and environment of one
@@ -120,6 +120,8 @@ pub enum FromKeeper {
     Spawned {
         tag: ProcessTag,
         outcome: Result<u32, SpawnFailure>,
+        /// Describes the limit that has made the spawn fail, if one has.
+        reached_limit: Option<String>,
     },
     Process {
         tag: ProcessTag,
@@ -159,6 +161,9 @@ pub enum ProcessEvent {
     /// A descendant has died of a crash signal, and its parent has ended without reading that
     /// status.
     ChildCrashed(CrashedChild),
+    /// The process has died of SIGKILL, which the kernel may have sent for lack of memory. Sent
+    /// before `Exited`.
+    Killed(KilledProcess),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

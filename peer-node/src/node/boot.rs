@@ -14,7 +14,7 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{
     self, CONDITION_POLL_INTERVAL, Deadline, MAX_MISSED_HEARTBEATS, debugged_node, set_clock_source,
 };
-use peer_base::util::{name, setting};
+use peer_base::util::{name, setting, shortage};
 
 use super::erlang_origin::ErlangOrigin;
 use super::runtime::NodeRuntime;
@@ -57,7 +57,9 @@ pub(crate) fn prepare(args: Vec<OsString>) -> PreparedNode {
     set_clock_source(os::true_instant);
     halt::detect_keeper();
 
-    let prepared = try_prepare(args).unwrap_or_else(|error| fail(&error.to_string()));
+    let prepared = try_prepare(args)
+        .map_err(shortage::explain)
+        .unwrap_or_else(|error| fail(&error.to_string()));
     wait_for_debugger(prepared.name());
     prepared
 }
@@ -267,6 +269,7 @@ fn connect_tcp(
 ) -> io::Result<ConnectionEnds> {
     let deadline = Deadline::after(setting::extend_limit(CONNECT_TIMEOUT));
     blocking::connect(addresses, deadline, max_silence).map_err(|error| {
+        let error = shortage::explain(error);
         let text = format!(
             "cannot connect to the TCP port of the origin (the process that started this node): \
              {error}"

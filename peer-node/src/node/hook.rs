@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 
 use peer_base::os;
+use peer_base::util::shortage;
 
 use super::{boot, erlang, extension, serve};
 use crate::protocol::wire::{NODE_ONLY_ARG, NODE_WITH_MAIN_ARG};
@@ -15,6 +16,8 @@ fn before_main(start: &os::BeforeMain) {
     // Keep the string `NODE_WITH_MAIN_ARG` in the executable. If a process does not become a node,
     // the origin searches its executable for this string to see whether it links this crate.
     std::hint::black_box(NODE_WITH_MAIN_ARG);
+
+    shortage::DESCRIBE_LIMIT.get_or_init(|| os::reached_limit::describe);
 
     let args = start.args();
     // If this executable is a portable copy with its own libraries, its children must not inherit

@@ -82,9 +82,8 @@ impl LocalThread {
             let _entered = runtime.enter();
             local_executor::run(serve(queue));
         };
-        threads::spawn_for_calls("peer-closure", run_jobs).map_err(|error| {
-            format!("the node cannot start a thread for the call: {error}; see `ulimit -u`")
-        })?;
+        threads::spawn_for_calls("peer-closure", run_jobs)
+            .map_err(|error| format!("the node cannot start a thread for the call: {error}"))?;
 
         Ok(Self {
             jobs,

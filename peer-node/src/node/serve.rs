@@ -12,7 +12,7 @@ use std::{io, thread};
 
 use peer_base::os;
 use peer_base::util::buffers;
-use peer_base::util::threads;
+use peer_base::util::{shortage, threads};
 
 use super::boot::{self, PreparedNode};
 use super::closure::{ClosureCall, ReplyTarget};
@@ -63,7 +63,7 @@ pub(super) fn serve_in_background(prepared: PreparedNode) -> &'static NodeRuntim
 
     let (node, incoming) = prepared
         .connect()
-        .unwrap_or_else(|error| boot::fail(&error.to_string()));
+        .unwrap_or_else(|error| boot::fail(&shortage::explain(error).to_string()));
     let node = runtime::install(node);
 
     if node.spec.announces_crashes
@@ -76,17 +76,14 @@ pub(super) fn serve_in_background(prepared: PreparedNode) -> &'static NodeRuntim
     erlang::relay_console(node);
 
     let lead = Lead::new(incoming).unwrap_or_else(|error| {
-        boot::fail(&format!(
-            "cannot watch the control connection: {error}; see `ulimit -n`"
-        ))
+        let error = shortage::explain(error);
+        boot::fail(&format!("cannot watch the control connection: {error}"))
     });
     // The threads share the lead until the process ends.
     let lead = Box::leak(Box::new(lead));
     for _ in 0..INITIAL_THREADS {
         if let Err(error) = spawn_follower(node, lead) {
-            boot::fail(&format!(
-                "cannot start a thread for calls: {error}; see `ulimit -u`"
-            ));
+            boot::fail(&format!("cannot start a thread for calls: {error}"));
         }
     }
     node
@@ -301,7 +298,7 @@ fn handle_message(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8
             if let Err(error) = node.input.feed(payload) {
                 node.print_note(&format!(
                     "the node closed its standard input because it cannot start the thread that \
-                     feeds that input: {error}; see `ulimit -u`"
+                     feeds that input: {error}"
                 ));
             }
         }

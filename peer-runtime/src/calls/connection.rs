@@ -18,6 +18,7 @@ use std::time::Instant;
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
+use peer_base::util::shortage::Shortage;
 use peer_base::util::{buffers, io_thread};
 use peer_node::api::mailbox::MailboxMessage;
 use peer_node::api::{codec, value};
@@ -191,7 +192,11 @@ impl ConnectionContext {
 
     /// Reports that the origin cannot read the connection.
     pub(crate) fn report_read_error(&self, error: &io::Error) {
-        let reason = Reason::Unheard(error.to_string());
+        let details = match Shortage::of(error) {
+            Some(shortage) => shortage.to_string(),
+            None => error.to_string(),
+        };
+        let reason = Reason::Unheard(details);
         self.report(ConnectionEvent::Ended(Some(reason)));
     }
 

@@ -11,6 +11,7 @@ use peer_base::diag::crash_report::CrashReport;
 use peer_keeper::wire::{ProcessEvent, ProcessRequest};
 use serde::{Deserialize, Serialize};
 
+use crate::os::process_facts::MemoryAtKill;
 use crate::output::progress::RemoteProgress;
 use crate::util::files::{CopyOutcome, FetchedFile};
 
@@ -162,6 +163,7 @@ pub(crate) enum FromRelay {
     /// The kernel killed the process for lack of memory. Sent before its `Exited` event.
     OutOfMemory {
         number: u64,
+        memory: MemoryAtKill,
     },
     /// The answer to `QueryProgress`.
     Progress {

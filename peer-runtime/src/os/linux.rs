@@ -1,7 +1,6 @@
 //! The back end for Linux with the GNU C library.
 
 mod ancestor_stderr;
-mod cgroup;
 mod cpu_turns;
 mod files;
 #[cfg(hosts)]
@@ -9,6 +8,8 @@ mod libraries;
 mod limits;
 mod locks;
 mod machine;
+mod memory_usage;
+mod oom_kill;
 mod ports;
 mod process_titles;
 mod short_path;
@@ -27,6 +28,7 @@ pub(crate) use machine::{
     available_memory, awaits_crash_signal, boot_id, is_dumping_core, lacks_capability,
     out_of_memory_kills,
 };
+pub(crate) use oom_kill::read_memory_at_kill;
 #[cfg(hosts)]
 pub(crate) use ports::{default_interface, network_identity};
 pub(crate) use ports::{ephemeral_ports, is_udp_port_bound, reserved_ports};

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use serde::{Deserialize, Serialize};
+
 /// A file that a process has open for writing.
 #[derive(Debug)]
 pub struct WritableFile {
@@ -19,4 +21,28 @@ pub(crate) enum PtraceStopMeaning {
     /// This library traces the process, and has not yet handled the stop.
     PossibleCrash,
     Nothing,
+}
+
+/// The use of memory and its limit, in bytes, when the kernel killed a process for lack of memory.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MemoryAtKill {
+    /// The most that the process had in memory.
+    pub(crate) peak: Option<u64>,
+    pub(crate) limit: Option<ExhaustedMemory>,
+}
+
+/// The memory that has run out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum ExhaustedMemory {
+    ControlGroup {
+        limit: u64,
+        /// The path of the file with the limit.
+        file: String,
+        /// What the group still used after the kill, without cached files.
+        used_by_others: u64,
+    },
+    /// A control group above the container, of which only the limit can be read.
+    OuterGroup { limit: u64 },
+    /// No control group that can be read has reached its limit.
+    Machine { total: u64 },
 }

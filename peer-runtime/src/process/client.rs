@@ -5,6 +5,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
+use peer_base::util::shortage;
 use peer_base::util::timeouts::{Deadline, keeper_answer_timeout};
 use peer_inspect::Tracing;
 use peer_keeper::wire::SpawnMessage;
@@ -82,7 +83,9 @@ async fn spawn_as(
     if let Some(path) = sbin::find_program(&request) {
         request.program = path;
     }
-    request::retry_while_busy(|| spawn_once(&request, name, role)).await
+    request::retry_while_busy(|| spawn_once(&request, name, role))
+        .await
+        .map_err(shortage::explain)
 }
 
 async fn spawn_once(

@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use peer_base::util::search_path;
+use peer_base::util::shortage::Shortage;
 use rustix::io::Errno;
 
 use crate::os::{processes, valgrind};
@@ -19,7 +20,9 @@ const MAX_SHEBANG_BYTES: u64 = 256;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum SpawnProblem {
     /// The origin had too few file descriptors to listen for the peer's connection.
-    Listen(String),
+    Listen(Shortage),
+    /// A limit of the machine has prevented the execution of the program.
+    Limit { program: String, shortage: Shortage },
     /// The program could not be executed. `option` is the start option that names it.
     Execute {
         option: &'static str,
@@ -36,6 +39,9 @@ impl SpawnProblem {
         program: String,
         error: &io::Error,
     ) -> Self {
+        if let Some(shortage) = Shortage::of(error) {
+            return Self::Limit { program, shortage };
+        }
         Self::Execute {
             option,
             program,
@@ -49,27 +55,28 @@ impl SpawnProblem {
     /// Such a failure may be transient, so that retrying the spawn could succeed.
     pub(crate) fn is_infrastructure(&self) -> bool {
         use io::ErrorKind::{BrokenPipe, ExecutableFileBusy, NetworkDown, NotConnected, TimedOut};
-        let Self::Execute { kind, errno, .. } = self else {
-            return true; // `Listen` is a shortage of descriptors.
+        let Self::Execute { kind, .. } = self else {
+            return true; // The other problems are shortages.
         };
 
-        errno.and_then(shortage_hint).is_some()
-            || matches!(
-                kind,
-                BrokenPipe | ExecutableFileBusy | NetworkDown | NotConnected | TimedOut
-            )
+        matches!(
+            kind,
+            BrokenPipe | ExecutableFileBusy | NetworkDown | NotConnected | TimedOut
+        )
     }
 
     pub(crate) fn hint(&self) -> Option<String> {
-        let Self::Execute {
-            option,
-            program,
-            kind,
-            errno,
-            ..
-        } = self
-        else {
-            return shortage_hint(Errno::MFILE); // `Listen` is a shortage of descriptors.
+        let (option, program, kind, errno) = match self {
+            Self::Listen(shortage) | Self::Limit { shortage, .. } => {
+                return Some(shortage_hint(&shortage.limit));
+            }
+            Self::Execute {
+                option,
+                program,
+                kind,
+                errno,
+                ..
+            } => (option, program, kind, errno),
         };
 
         // The keeper's client reports `NotConnected` if it has no usable keeper. `BrokenPipe` means
@@ -103,7 +110,7 @@ fn errno_hint(errno: Errno, option: &str, program: &str) -> Option<String> {
             "shorten the option `args` or `env`: the operating system limits their total size"
                 .to_owned(),
         ),
-        _ => shortage_hint(errno),
+        _ => None,
     }
 }
 
@@ -128,18 +135,9 @@ fn preparation_hint(kind: io::ErrorKind) -> Option<&'static str> {
     }
 }
 
-/// Returns a hint if `errno` means that the machine or the process has run out of a resource.
-pub(crate) fn shortage_hint(errno: Errno) -> Option<String> {
-    let remedy = match errno {
-        // `ETOOMANYREFS` means that too many file descriptors were sent to the keeper process and
-        // not yet received by it.
-        Errno::MFILE | Errno::TOOMANYREFS => "raise the limit on open files (`ulimit -n`)",
-        Errno::NFILE => "raise the machine's limit on open files",
-        Errno::AGAIN => "raise the limit on processes (`ulimit -u`, or that of the container)",
-        Errno::NOMEM | Errno::NOBUFS => "free some memory",
-        _ => return None,
-    };
-    Some(format!("{remedy}, or {FEWER_NODES_HINT}"))
+/// Returns the hint for a start that has met the limit that `limit` describes.
+pub(crate) fn shortage_hint(limit: &str) -> String {
+    format!("{limit}, or {FEWER_NODES_HINT}")
 }
 
 fn no_keeper_hint() -> Option<String> {
@@ -310,7 +308,7 @@ mod tests {
                 "{problem:?}"
             );
             assert_eq!(
-                hint.contains("ulimit -u"),
+                hint.contains("processes and threads"),
                 errno == Errno::AGAIN,
                 "{problem:?}"
             );

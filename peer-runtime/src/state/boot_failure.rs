@@ -11,7 +11,7 @@ use peer_node::diag::error::{DetailedKind, Error, FailedOperation};
 
 use crate::hosts::failure::HostFailure;
 use crate::output::exit_explanation::{ExitExplanation, format_exit};
-use crate::process::spawn_problem::SpawnProblem;
+use crate::process::spawn_problem::{SpawnProblem, shortage_hint};
 
 /// The value that [`SLOW_MACHINE_HINT`] advises.
 const ADVISED_FACTOR: u32 = 4;
@@ -41,6 +41,8 @@ pub(crate) struct DownInBoot {
     pub(crate) command_line: String,
     /// A note, if the executable is older than its sources.
     pub(crate) outdated: Option<String>,
+    /// The limit that has refused the process a thread or a child, if its output suggests that.
+    pub(crate) reached_limit: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -143,6 +145,9 @@ impl DownInBoot {
         // No hint is needed if the test itself ended the boot.
         if self.by_kill || self.reason == Reason::ScopeEnded {
             return None;
+        }
+        if let Some(limit) = &self.reached_limit {
+            return Some(shortage_hint(limit));
         }
         // If it is known why the program could never become ready, no general hint applies.
         if let BootPhase::AwaitingReady {
@@ -258,8 +263,11 @@ impl DownInBoot {
 impl fmt::Display for BootFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Spawn(SpawnProblem::Listen(error)) => {
-                write!(f, "cannot listen for its connection: {error}")
+            Self::Spawn(SpawnProblem::Listen(shortage)) => {
+                write!(f, "cannot listen for its connection: {}", shortage.errno)
+            }
+            Self::Spawn(SpawnProblem::Limit { program, shortage }) => {
+                write!(f, "cannot execute `{program}`: {}", shortage.errno)
             }
             Self::Spawn(SpawnProblem::Execute { program, error, .. }) => {
                 write!(f, "cannot execute `{program}`: {error}")

@@ -94,6 +94,19 @@ mod in_docker {
         checks::reports_have_the_line(&image.spec());
     }
 
+    #[peer_test(crashes = "ignore")]
+    async fn a_kill_for_memory_names_the_limit_of_the_container(image: &Image) -> peer::Result {
+        let flags = ["--memory=300m", "--memory-swap=300m"];
+        let host = image.offline_host().args(flags);
+        let node = ct_peer!({ on: host, peer_down: PeerDown::Continue }).await?;
+
+        let allocate = || std::hint::black_box(vec![1_u8; 1 << 30]).len();
+        let error = node.call(allocate, ()).await.unwrap_err();
+        says(error, &["it used up to", "300 MiB"]);
+        node.gone().await;
+        Ok(())
+    }
+
     #[peer_test]
     fn a_crash_has_its_line(image: &Image) {
         checks::a_crash_has_its_line(&image.offline_spec());

@@ -2,59 +2,49 @@
 
 use std::fs;
 use std::hint::black_box;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use peer::prelude::*;
-use support::installed::skip_unavailable;
-use support::says;
+use support::cgroups::LimitedGroup;
+use support::dumps::{below, bundles, dumping, text};
+use support::{Folder, run, says, test_name};
 
-const MEMORY_LIMIT: usize = 64 << 20;
 const ALLOCATED_BYTES: usize = 1 << 30;
 
-/// A control group with little memory, removed when this is dropped.
-struct MemoryCgroup(PathBuf);
-
-impl MemoryCgroup {
-    /// Fails where only the administrator may create control groups.
-    fn create() -> std::io::Result<Self> {
-        let root = Path::new("/sys/fs/cgroup");
-        let version_1_root = root.join("memory");
-        let (parent, limit_file) = if version_1_root.is_dir() {
-            (version_1_root.as_path(), "memory.limit_in_bytes")
-        } else {
-            (root, "memory.max")
-        };
-
-        let group = Self(parent.join(format!("peer-{}", std::process::id())));
-        fs::create_dir(&group.0)?;
-        fs::write(group.0.join(limit_file), MEMORY_LIMIT.to_string())?;
-        Ok(group)
-    }
-}
-
-impl Drop for MemoryCgroup {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir(&self.0);
-    }
-}
-
 #[remote]
-fn join_and_allocate(group: PathBuf) -> usize {
-    fs::write(group.join("cgroup.procs"), std::process::id().to_string()).unwrap();
+fn join_and_allocate(members_file: PathBuf) -> usize {
+    fs::write(members_file, std::process::id().to_string()).unwrap();
     black_box(vec![1_u8; ALLOCATED_BYTES]).len()
 }
 
 #[peer_test(crashes = "ignore")]
 async fn the_kernel_is_named_when_memory_runs_out() -> peer::Result {
-    let group = match MemoryCgroup::create() {
-        Ok(group) => group,
-        Err(error) => skip_unavailable(format!("needs a control group for memory: {error}")),
-    };
+    let group = LimitedGroup::with_memory(64 << 20);
     let node = ct_peer!({ peer_down: PeerDown::Continue }).await?;
 
-    let call = node.call(join_and_allocate, (group.0.clone(),));
+    let call = node.call(join_and_allocate, (group.members_file(),));
     let error = call.await.unwrap_err();
     says(error, &[&format!("{}: memory ran out", Reason::Killed(9))]);
     node.gone().await;
     Ok(())
+}
+
+#[peer_test]
+async fn the_crash_dump_has_the_use_and_the_limit() {
+    let group = LimitedGroup::with_memory(200 << 20);
+    let folder = Folder::new();
+    let subject = group.subject(&test_name(module_path!(), "allocates_too_much"));
+    let ran = run(&mut dumping(subject, &folder)).failed();
+    ran.says(&["200 MiB"]);
+
+    let [(bundle, _summary)] = bundles(&folder);
+    let is_dump = |file: &PathBuf| file.to_str().unwrap().contains("/crash_dump.");
+    let dump = text(below(&bundle).into_iter().find(is_dump).unwrap());
+    says(&dump, &[&format!("200 MiB in `{}`", group.limit_file())]);
+
+    let (_, from_peak) = dump.split_once("at most ").unwrap();
+    let (peak, _) = from_peak.split_once(" MiB").unwrap();
+    // The pages of the executable count for the process, but may belong to another group.
+    assert!((100..300).contains(&peak.parse().unwrap()), "{dump}");
+    group.remove_when_empty().await;
 }

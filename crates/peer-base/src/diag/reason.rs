@@ -112,10 +112,9 @@ impl fmt::Display for Reason {
             Self::Protocol(violation) => write!(f, "broke the protocol: {violation}"),
             Self::KeeperLost => f.write_str("killed with the keeper"),
             Self::HostLost(details) => write!(f, "lost the connection to host {details}"),
-            Self::Unheard(details) => write!(
-                f,
-                "the origin could not read from this peer: {details}; see `ulimit -n`"
-            ),
+            Self::Unheard(details) => {
+                write!(f, "the origin could not read from this peer: {details}")
+            }
             Self::NoNode => f.write_str("the peer's executable does not use the crate `peer-node`"),
             Self::BootTimeout => f.write_str("did not start in time"),
         }

@@ -222,6 +222,14 @@ pub fn counters(name: &str) -> ProcFields {
     ProcFields(read_text(format!("/proc/{name}").as_ref()).unwrap_or_default())
 }
 
+/// Counts the processes and threads of the whole machine, in all pid namespaces.
+pub fn task_count() -> Option<u64> {
+    // The fourth word is `RUNNABLE/ALL`.
+    let text = read_text(Path::new("/proc/loadavg")).ok()?;
+    let (_runnable, all) = text.split_ascii_whitespace().nth(3)?.split_once('/')?;
+    all.parse().ok()
+}
+
 /// Lists the file locks of the whole machine, and the requests that wait for them.
 pub fn locks() -> Vec<LockRow> {
     let table = read_text(Path::new("/proc/locks")).unwrap_or_default();

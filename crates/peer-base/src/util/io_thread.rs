@@ -17,7 +17,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::{AbortHandle, JoinHandle};
 
 use crate::util::timeouts::{self, Deadline};
-use crate::util::{threads, tokio_context};
+use crate::util::{shortage, threads, tokio_context};
 
 pub const NAME: &str = "peer-control";
 
@@ -46,9 +46,8 @@ fn start_runtime() -> Handle {
         .enable_all()
         .event_interval(EVENT_INTERVAL)
         .build()
-        .unwrap_or_else(|error| {
-            panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -n`")
-        });
+        .map_err(shortage::explain)
+        .unwrap_or_else(|error| panic!("peer: the I/O thread cannot start: {error}"));
     let handle = runtime.handle().clone();
 
     // The deadline clock never completes, so the runtime keeps running the spawned tasks.
@@ -57,7 +56,7 @@ fn start_runtime() -> Handle {
         runtime.block_on(timeouts::run_deadline_clock())
     };
     if let Err(error) = threads::spawn(NAME, run_forever) {
-        panic!("peer: the I/O thread cannot start: {error}; raise `ulimit -u`");
+        panic!("peer: the I/O thread cannot start: {error}");
     }
     handle
 }

@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Builder, Thread};
 
+use super::shortage::{self, DEFAULT_STACK_SIZE};
+
 /// The stack size of a thread that executes remote calls. It equals the usual stack size of a main
 /// thread.
 pub const CALL_STACK_SIZE: usize = 8 << 20;
@@ -38,8 +40,13 @@ fn spawn_as_own<T>(spawn: impl FnOnce() -> T) -> T {
 /// compiled once per closure type.
 pub fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let run: Box<dyn FnOnce() + Send> = Box::new(run);
-    spawn_as_own(|| Builder::new().name(name.to_owned()).spawn(run))?;
+    spawn_as_own(|| Builder::new().name(name.to_owned()).spawn(run)).map_err(explain_failure)?;
     Ok(())
+}
+
+/// Adds the limit that was reached to the error of a thread with the default stack size.
+pub fn explain_failure(error: io::Error) -> io::Error {
+    shortage::explain_thread(error, DEFAULT_STACK_SIZE)
 }
 
 /// Runs `run` on a new thread, and waits for its result. Use it when the current thread is
@@ -61,7 +68,8 @@ pub fn spawn_for_calls(name: &str, run: impl FnOnce() + Send + 'static) -> io::R
     Builder::new()
         .name(name.to_owned())
         .stack_size(CALL_STACK_SIZE)
-        .spawn(run)?;
+        .spawn(run)
+        .map_err(|error| shortage::explain_thread(error, CALL_STACK_SIZE))?;
     Ok(())
 }
 

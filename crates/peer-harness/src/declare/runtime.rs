@@ -1,5 +1,7 @@
 //! The tokio runtimes of tests and hooks, in the origin and in nodes.
 
+use peer_base::util::shortage;
+
 /// The kind of tokio runtime for a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flavor {
@@ -29,6 +31,7 @@ impl RuntimeSpec {
         if let Some(threads) = self.worker_threads {
             builder.worker_threads(threads);
         }
-        builder.enable_all().on_thread_start(on_start).build()
+        builder.enable_all().on_thread_start(on_start);
+        builder.build().map_err(shortage::explain)
     }
 }

@@ -10,6 +10,8 @@ use std::thread::{self, JoinHandle};
 use peer_report::campaign::{Campaign, CampaignState};
 use peer_report::render::result::RenderedReport;
 
+use peer_base::util::threads;
+
 use super::bundle::{self, BundleRecorder};
 use super::campaign::CampaignReporter;
 use super::formats::human::HumanReporter;
@@ -55,6 +57,7 @@ pub(crate) fn start_reporter(
             reporter.run(&events);
             !reporter.terminal.has_write_failed()
         })
+        .map_err(threads::explain_failure)
         .map_err(ReporterStartError::Thread)?;
     Ok(ReporterThread { thread })
 }

@@ -4,6 +4,7 @@ use std::panic::resume_unwind;
 use std::thread;
 use std::time::Duration;
 
+use peer_base::util::threads::explain_failure;
 use peer_report::report::Report;
 use peer_report::verdict::TestVerdict;
 use peer_runtime::hosts::placement;
@@ -98,6 +99,7 @@ pub(crate) fn run_and_report(
         let scheduler = thread::Builder::new()
             .name("scheduler".to_owned())
             .spawn_scoped(threads, move || run(&sink))
+            .map_err(explain_failure)
             .map_err(NotRunError::Thread)?;
 
         // Print the reports on this thread, because libtest captures this thread's output.

@@ -63,6 +63,14 @@ pub(super) fn spawn(
     os::spawn(signals, &plan)
 }
 
+/// Describes the limit that has caused a failure. The keeper looks for it, because its limits are
+/// not those of the origin, and other processes may end before the origin learns of the failure.
+pub(super) fn describe_reached_limit(failure: SpawnFailure) -> Option<String> {
+    // `Errno` cannot hold the 0 of a failure without an errno.
+    let errno = Errno::from_io_error(&std::io::Error::from_raw_os_error(failure.errno))?;
+    os::reached_limit::describe(errno, 0)
+}
+
 fn to_c_strings(paths: Vec<Vec<u8>>) -> Result<Vec<CString>, SpawnFailure> {
     let strings: Result<Vec<_>, _> = paths.into_iter().map(CString::new).collect();
     // `CString::new` fails on a NUL byte, but option validation has already rejected NUL bytes.

@@ -216,9 +216,11 @@ impl Supervisor {
         self.report_new_segments();
 
         let outcome = self.spawn_and_track(message, descriptors);
+        let reached_limit = outcome.err().and_then(spawn::describe_reached_limit);
         self.socket.send(&FromKeeper::Spawned {
             tag: message.tag,
             outcome,
+            reached_limit,
         })
     }
 
@@ -405,6 +407,13 @@ impl Supervisor {
     /// Reaps a spawned child, and reports its exit. If it has left descendants, begins to end or to
     /// keep them. Otherwise also reports the child as gone.
     fn handle_child_exit(&mut self, tag: ProcessTag, pid: u32, exit: ChildExit) -> io::Result<()> {
+        if exit == ChildExit::Signal(Signal::KILL.as_raw())
+            && let Some(killed) = os::examine_killed(pid)
+        {
+            self.socket
+                .queue(&event_message(tag, ProcessEvent::Killed(killed)));
+        }
+
         let orphans = self.reap_and_list_orphans(OrphanFilter::WithTag(tag));
         if orphans.is_empty() {
             // Kill the process group before reaping the child, because until then the group id

@@ -149,6 +149,15 @@ pub enum ChildExit {
     Signal(i32),
 }
 
+/// The facts about the memory of a killed child that are lost when it is reaped.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KilledProcess {
+    /// The most bytes that the process, or a child that it has reaped, had in memory.
+    pub peak_memory: Option<u64>,
+    /// Its control groups, as [`membership`](peer_base::os::cgroup::membership) returns them.
+    pub cgroups: String,
+}
+
 /// Returns the pid and exit status of a child that has exited but is not yet reaped. Neither blocks
 /// nor reaps the child.
 pub(crate) fn peek_exited_child() -> Option<(u32, ChildExit)> {

@@ -3,6 +3,7 @@
 mod clone;
 mod exec_stop;
 mod handle;
+mod killed;
 mod leases;
 mod namespaces;
 mod orphans;
@@ -11,6 +12,7 @@ mod user;
 
 pub(crate) use clone::spawn;
 pub use handle::ProcessHandle;
+pub(crate) use killed::examine_killed;
 pub use leases::NameLease;
 pub(crate) use orphans::OrphanTracker;
 pub use orphans::{descends_from_peer, has_tag, kill_after_keeper_loss, listed_children, new_tag};

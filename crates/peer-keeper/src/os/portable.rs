@@ -21,3 +21,8 @@ pub(crate) fn with_effective_user(
 ) -> std::io::Result<()> {
     Err(std::io::ErrorKind::Unsupported.into())
 }
+
+/// This back end does not detect kills for lack of memory.
+pub(crate) fn examine_killed(_: u32) -> Option<super::children::KilledProcess> {
+    None
+}

@@ -7,10 +7,12 @@ use peer_base::util::setting;
 use peer_base::util::timeouts::BOOT_TIMEOUT;
 use peer_node::diag::error::Error;
 use peer_report::foreign::log_lines::{LogLevel, ParsedLine};
+use rustix::io::Errno;
 use tokio::sync::oneshot;
 
 use crate::options::BootNotify;
 use crate::options::peer_kind::PeerKind;
+use crate::os::reached_limit;
 use crate::process::launch;
 use crate::readiness::ReadinessMonitor;
 use crate::snapshot::quoted_command_line;
@@ -18,6 +20,19 @@ use crate::state::boot_failure::{BootFailure, BootPhase, DownInBoot};
 use crate::state::incarnation::Incarnation;
 use crate::util::cargo;
 use crate::verdicts::ending::ProcessEnding;
+
+/// How programs report `EAGAIN` from `fork` or `pthread_create`, in lower case: the C library, dash,
+/// Python, Java and Go.
+const REFUSED_TASK_PHRASES: [&str; 5] = [
+    "resource temporarily unavailable",
+    "cannot fork",
+    "can't start new thread",
+    "unable to create native thread",
+    "failed to create new os thread",
+];
+
+/// How many of the last lines are searched for those phrases. A backtrace may follow the message.
+const SEARCHED_LINES: usize = 100;
 
 /// Who receives the result of a boot, as the option `wait_boot` says.
 pub(crate) enum BootWaiter {
@@ -69,6 +84,7 @@ impl BootWaiter {
             timeout: self.timeout(),
             command_line: quoted_command_line(peer),
             outdated: cargo::outdated_warning(&peer.identity.command_line),
+            reached_limit: find_reached_limit(peer),
         });
 
         let mut error = failure.into_error().on(peer.identity.node()).output(output);
@@ -93,6 +109,23 @@ impl BootWaiter {
             }
         }
     }
+}
+
+/// Describes the limit on processes and threads, if the output of the peer says that it could not
+/// create one. A local peer shares those limits with this process.
+fn find_reached_limit(peer: &Incarnation) -> Option<String> {
+    // A node of this executable has printed the limit itself.
+    if !peer.process.is_local() || peer.identity.kind == PeerKind::Node {
+        return None;
+    }
+
+    // Leave out the notes about leaked children, which can displace the peer's own last lines.
+    let tail = peer.console.tail_without_notes();
+    let output = tail.last_lines(SEARCHED_LINES).to_lowercase();
+    if !REFUSED_TASK_PHRASES.iter().any(|it| output.contains(it)) {
+        return None;
+    }
+    reached_limit::find(Errno::AGAIN, 0).map(|limit| limit.to_string())
 }
 
 /// Returns the phase that the boot had reached when it failed.

@@ -13,12 +13,12 @@ use peer_node::protocol::wire::message::BootSpec;
 
 use crate::options::ReadyCondition;
 use crate::options::peer_kind::{Dialect, PeerKind};
+use crate::output::memory_at_kill;
 use crate::state::address;
 use crate::state::incarnation::Incarnation;
 use crate::verdicts::ending::{ExitCause, KILLED_BY_SIGKILL, ProcessEnding};
 
 const SEGFAULT: Reason = Reason::Killed(rustix::process::Signal::SEGV.as_raw());
-const OUT_OF_MEMORY_HINT: &str = "memory ran out, so the kernel probably killed it";
 const CONNECTION_CLOSED_HINT: &str = "the process kept running; if the server makes the `exec` \
     system call or closes descriptors that it did not open, start it with the option `program`";
 const NO_CRASH_HANDLER_HINT: &str = "no crash handler ran, which can happen after a stack overflow \
@@ -68,6 +68,10 @@ pub(super) async fn diagnose_exit(
 
     if let Some(report) = peer.process.crash_report(&ending.exit).await {
         site.set_report(report);
+    } else if ending.exit == KILLED_BY_SIGKILL
+        && let Some(memory) = peer.process.oom_watch.examine()
+    {
+        site.set_explanation(&memory_at_kill::explain(memory));
     } else if let Some(hint) = exit_hint(peer, &ending.exit, crash_handler) {
         site.set_explanation(hint);
     }
@@ -84,7 +88,6 @@ fn exit_hint(
         crash_handler == CrashHandler::Installed && !peer.crash_site.was_announced();
 
     match *exit {
-        KILLED_BY_SIGKILL if peer.process.ran_out_of_memory() => Some(OUT_OF_MEMORY_HINT),
         Reason::ConnectionClosed
             if kind == PeerKind::Server && peer.identity.launcher().is_none() =>
         {

@@ -498,9 +498,9 @@ impl HostConnection {
                     process.record_relayed_crash(report);
                 }
             }
-            FromRelay::OutOfMemory { number } => {
+            FromRelay::OutOfMemory { number, memory } => {
                 if let Some(process) = self.running_process(number) {
-                    process.record_relayed_oom_kill();
+                    process.oom_watch.record_relayed(memory);
                 }
             }
         }

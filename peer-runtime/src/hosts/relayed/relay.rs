@@ -397,9 +397,11 @@ impl Relay {
             // The relay's keeper was lost, so the kernel has killed the process.
             _ => ChildExit::Signal(Signal::KILL.as_raw()),
         };
-        if exit == ChildExit::Signal(Signal::KILL.as_raw()) && process.ran_out_of_memory() {
+        if exit == ChildExit::Signal(Signal::KILL.as_raw())
+            && let Some(memory) = process.oom_watch.examine().cloned()
+        {
             self.multiplexer
-                .send_control(FromRelay::OutOfMemory { number });
+                .send_control(FromRelay::OutOfMemory { number, memory });
         }
 
         let event = match process.keeper_error() {

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 
 use peer_report::facts::limits::{Limits, Listener, MemoryLimit, Usage};
 
-use super::cgroup;
 use super::cpu_turns::wait_for_cpu_turns;
+use super::memory_usage::memory_usage;
 use crate::os::listed_children;
 use crate::os::procfs::{ProcDir, ProcFields, TcpState};
 
@@ -90,7 +90,7 @@ fn read_tree_limits(pids: &[u32], namespaces: &mut ListenersByNamespace) -> Limi
     let memory = [
         (MemoryLimit::AddressSpace, address_space),
         (MemoryLimit::Data, data),
-        (MemoryLimit::ControlGroup, cgroup::memory_usage(pids[0])),
+        (MemoryLimit::ControlGroup, memory_usage(pids[0])),
     ];
 
     // Deduplicate by inode, since a child may have inherited a listening socket.

@@ -15,7 +15,7 @@
 use std::io;
 use std::ops::RangeInclusive;
 
-use crate::os::process_facts::{PtraceStopMeaning, WritableFile};
+use crate::os::process_facts::{MemoryAtKill, PtraceStopMeaning, WritableFile};
 
 // Queries for information that callers can do without. These stubs return an empty or default
 // value.
@@ -42,6 +42,10 @@ pub(crate) fn available_memory() -> Option<u64> {
 
 pub(crate) fn out_of_memory_kills() -> u64 {
     0
+}
+
+pub(crate) fn read_memory_at_kill(_: &peer_keeper::wire::KilledProcess) -> MemoryAtKill {
+    MemoryAtKill::default()
 }
 
 pub fn core_pattern() -> Option<String> {

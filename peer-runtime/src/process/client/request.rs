@@ -8,8 +8,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use peer_base::util::name;
+use peer_base::util::shortage::Shortage;
 use peer_base::util::timeouts::Deadline;
 use peer_keeper::wire::{SpawnFailure, SpawnMessage, SpawnStep};
+use rustix::io::Errno;
 
 use crate::options::EnvValue;
 use crate::os::process_tag::ProcessTag;
@@ -211,7 +213,16 @@ pub(super) async fn retry_while_busy<T, F: Future<Output = io::Result<T>>>(
 
 /// Converts the keeper's spawn failure into an I/O error. The message names the step if setting up
 /// the directory, network or disk failed. `SpawnProblem` recognizes these steps by the error kind.
-pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Error {
+pub(super) fn spawn_error(
+    SpawnFailure { step, errno }: SpawnFailure,
+    reached_limit: Option<String>,
+) -> io::Error {
+    // A limit is the cause, whichever step has met it.
+    if let Some(limit) = reached_limit {
+        let errno = Errno::from_raw_os_error(errno);
+        return Shortage { errno, limit }.into();
+    }
+
     let error = io::Error::from_raw_os_error(errno);
     match step {
         SpawnStep::Name | SpawnStep::Fork | SpawnStep::Execute => error,

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use peer_base::util::name;
+use peer_base::util::shortage::Shortage;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
@@ -161,10 +162,11 @@ fn open(path: &Path, access: &mut OpenOptions) -> io::Result<File> {
 }
 
 fn lock_error(verb: &str, path: &Path, error: &io::Error) -> io::Error {
-    let remedy = if name::is_out_of_descriptors(error) {
-        "raise `ulimit -n`, or lower PEER_JOBS"
-    } else {
-        "remove this file's directory while no test is running"
+    let remedy = match Shortage::of(error) {
+        Some(shortage) if name::is_out_of_descriptors(error) => {
+            format!("{}, or lower PEER_JOBS", shortage.limit)
+        }
+        _ => "remove this file's directory while no test is running".to_owned(),
     };
     io::Error::other(format!(
         "cannot {verb} `{}`: {error}; {remedy}",

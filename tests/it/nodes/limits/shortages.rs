@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 
 use peer::prelude::*;
+use support::cgroups::LimitedGroup;
 use support::nodes::processes_of_user;
 use support::*;
 
@@ -60,6 +61,35 @@ async fn too_few_processes_in_the_middle_of_a_start() -> peer::Result {
         ended(pid).await;
     }
     Ok(())
+}
+
+/// Each further task lets the start get one step further: the test's threads, the keeper, the node,
+/// and its threads.
+#[peer_test]
+async fn each_step_of_a_start_names_the_limit_of_a_cgroup() {
+    let subject = test_name(module_path!(), "starts_one_node");
+    for limit in 1.. {
+        let group = LimitedGroup::with_tasks(limit);
+        let ran = run(&mut group.subject(&subject));
+        let limit_file = group.limit_file().to_owned();
+        group.remove_when_empty().await;
+
+        if ran.code == Some(0) {
+            assert!(limit > 4, "the limit has no effect");
+            break;
+        }
+        ran.says(&[&format!("limit of {limit} processes"), &limit_file]);
+        assert!(!ran.text().contains("ulimit"), "{}", ran.text());
+    }
+}
+
+#[peer_test]
+async fn a_program_that_cannot_fork_gets_the_limit_of_its_cgroup() {
+    let group = LimitedGroup::with_tasks(30);
+    let subject = test_name(module_path!(), "starts_a_program_with_many_children");
+    let ran = run(&mut group.subject(&subject)).failed();
+    ran.says(&["limit of 30 processes", group.limit_file()]);
+    group.remove_when_empty().await;
 }
 
 // The command has a time limit, which `LIMITS_FULL` extends.
