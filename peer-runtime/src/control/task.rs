@@ -56,6 +56,7 @@ mod exit_report;
 mod kernel_core;
 pub(crate) mod leaks;
 pub(crate) mod link_tasks;
+pub(super) mod lost_profile;
 mod outliving;
 mod post_mortem;
 mod stopping;
@@ -187,6 +188,7 @@ impl ControlTask {
         self.apply_announcements(&mut ending);
         let core = crash_core::collect(&self.launch_spec, &peer, &ending).await;
         post_mortem::diagnose_exit(&peer, &ending, crash_handler, core.as_ref()).await;
+        lost_profile::check(&peer, &self.launch_spec.request);
 
         link_tasks.stop_maintenance();
         if let Some(disk) = &self.launch_spec.disk {
