@@ -149,6 +149,14 @@ fn origin_and_keeper_killed_in_the_same_instant() {
     });
 }
 
+/// After an `exec`, the warden itself kills the origin. The time for that is not part of the limit.
+#[peer_test]
+fn a_late_warden_fails_no_cell_that_has_ended_in_time() {
+    let cell = Cell::new(Way::Exec, State::Idle, Descendants::Child);
+    let outcomes = run_cells(&[format!("late/{cell}")], 1);
+    assert_all(&outcomes, "with a late warden", Outcome::is_clean);
+}
+
 /// Runs the cells, and checks that a process that has nothing to do with them is not affected.
 fn assert_nothing_survives(cells: &[impl Display], title: &str, at_once: usize) {
     let bystander = Bystander::start();
