@@ -178,6 +178,20 @@ pub enum CoverageGap {
     },
     /// Every read of the transactions returned an empty list.
     NothingRead,
+    /// Hardly any request of the same kind as `request` succeeded, but the clients sent many of
+    /// them after a request of another kind had failed.
+    FailedFallback {
+        request: String,
+        successes: usize,
+        attempts: usize,
+    },
+}
+
+impl CoverageGap {
+    /// Whether a test that is right can have this gap, so that it must not fail a strict test.
+    pub fn is_note(&self) -> bool {
+        matches!(self, Self::FailedFallback { .. })
+    }
 }
 
 impl fmt::Display for CoverageGap {
@@ -195,6 +209,16 @@ impl fmt::Display for CoverageGap {
             ),
             Self::NothingRead => f.write_str(
                 "no transaction read an appended value, so no lost append could be noticed",
+            ),
+            Self::FailedFallback {
+                request,
+                successes,
+                attempts,
+            } => write!(
+                f,
+                "only {successes} of {attempts} requests like `{request}` succeeded, so the check \
+                 says little about them; the history is not vacuous, because many of them followed \
+                 the failure of another request"
             ),
         }
     }

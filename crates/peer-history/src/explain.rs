@@ -176,6 +176,11 @@ pub fn describe_in_full<C: Checker>(operation: &Op<C>) -> String {
     describe::<C>(operation) + &describe_error(&operation.outcome)
 }
 
+/// Formats only the request of an operation, and shortens a long one.
+pub(super) fn describe_request<C: Checker>(operation: &Op<C>) -> String {
+    shorten(&C::describe(&operation.input, None), None)
+}
+
 /// Formats the request, with its reply if it has one.
 fn describe<C: Checker>(operation: &Op<C>) -> String {
     C::describe(&operation.input, operation.output())

@@ -10,7 +10,7 @@ use peer_base::diag::violation_kind::ViolationKinds;
 
 use super::KeyValueInput::{Append, Get, Put};
 use super::Outcome::{Fail, Ok, Unknown};
-use super::RegisterInput::{CompareAndSet, Read, Write};
+use super::RegisterInput::{self, CompareAndSet, Delete, Read, Write};
 use super::RegisterOutput::{Done, Empty, Mismatch, Value};
 use super::checker::CoverageGap;
 use super::{
@@ -219,6 +219,51 @@ fn a_history_with_too_few_successes_is_vacuous() {
         verdict::<KeyValue>(&sequence([(Put("a".into()), Ok(None))])),
         "no read succeeded"
     ));
+}
+
+/// Checks a history of one client, which repeats each list of steps 30 times.
+fn check_rounds(rounds: &[&[(RegisterInput<u8>, Outcome<RegisterOutput<u8>>)]]) -> CheckResult {
+    let steps = rounds.iter().flat_map(|round| [*round; 30].concat());
+    let mut history = sequence(steps);
+    for operation in &mut history {
+        operation.client = 0;
+    }
+    check::<Numbers>(&history)
+}
+
+#[test]
+fn a_failed_fallback_is_a_gap_and_makes_no_history_vacuous() {
+    let checked = check_rounds(&[
+        &[(Write(1), Ok(Done)), (Read, Ok(Value(1)))],
+        &[(Write(1), failed()), (Delete, failed()), (Delete, failed())],
+    ]);
+
+    assert_eq!(checked.verdict, Verdict::Valid);
+    let gap = CoverageGap::FailedFallback {
+        request: "delete".to_owned(),
+        successes: 0,
+        attempts: 60,
+    };
+    assert_eq!(checked.coverage_gaps, [gap]);
+}
+
+#[test]
+fn a_kind_that_also_fails_after_successes_is_vacuous_and_named() {
+    let checked = check_rounds(&[
+        &[
+            (Write(1), Ok(Done)),
+            (Read, Ok(Value(1))),
+            (Delete, failed()),
+        ],
+        &[(Write(1), Ok(Done))],
+        &[(Write(1), failed()), (Delete, failed())],
+    ]);
+
+    let expected = "0 of 60 requests like `delete`";
+    assert!(
+        matches!(&checked.verdict, Verdict::Vacuous(why) if why.contains(expected)),
+        "{checked:?}"
+    );
 }
 
 #[test]

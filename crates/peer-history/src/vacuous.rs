@@ -1,18 +1,32 @@
 //! Recognizes a history that has no wrong reply only because too few of its operations succeeded.
 
-use std::mem::discriminant;
+use std::collections::HashMap;
+use std::mem::{Discriminant, discriminant};
 
-use super::checker::{Checker, Op, is_acknowledged_change};
+use super::checker::{Checker, CoverageGap, Op, is_acknowledged_change};
 use super::explain;
 use super::numbering::group_by_key;
 
 /// At least one out of this many operations must succeed, which is 5%.
 const MAX_ATTEMPTS_PER_SUCCESS: usize = 20;
 
-/// Returns the reason why the history proves nothing, or `None` if enough operations succeeded.
-pub(super) fn find_reason<C: Checker>(operations: &[Op<C>]) -> Option<String> {
+/// The kind of a request is its enum variant. Requests that are no enum, such as transactions,
+/// differ only in whether they may change the state.
+type RequestKind<C> = (Discriminant<<C as Checker>::Input>, bool);
+
+/// An operation of the workload.
+struct Attempt<'a, C: Checker> {
+    operation: &'a Op<C>,
+    /// Whether the client has had no success since its request of another kind failed. A request
+    /// that is sent only then mostly meets the same fault, even in a healthy system.
+    is_fallback: bool,
+}
+
+/// Returns the reason why the history proves nothing. If enough operations succeeded, returns the
+/// kinds of request that hardly did, but were fallbacks.
+pub(super) fn check<C: Checker>(operations: &[Op<C>]) -> Result<Vec<CoverageGap>, String> {
     if operations.is_empty() {
-        return Some("the history has no operations".to_owned());
+        return Err("the history has no operations".to_owned());
     }
 
     // The final phase reads every key until it succeeds, so its operations say nothing about the
@@ -21,48 +35,112 @@ pub(super) fn find_reason<C: Checker>(operations: &[Op<C>]) -> Option<String> {
         .iter()
         .filter(|operation| !operation.is_final)
         .collect();
+    if let Some(example) = example_if_too_few_succeed::<C>(&workload) {
+        return Err(explain_rate::<C>(&workload, "operations", example));
+    }
 
-    too_few_successes::<C>(&workload, "operations")
-        .or_else(|| too_few_successes_of_one_kind::<C>(&workload))
-        .or_else(|| no_successful_read::<C>(operations))
-        .or_else(|| no_acknowledged_change::<C>(operations))
+    let attempts = mark_fallbacks::<C>(&workload);
+    let mut gaps = Vec::new();
+    for kind in group_by_key(&attempts, |attempt| kind_of::<C>(attempt.operation)) {
+        gaps.extend(check_kind(&kind)?);
+    }
+
+    let reason = no_successful_read::<C>(operations);
+    match reason.or_else(|| no_acknowledged_change::<C>(operations)) {
+        Some(reason) => Err(reason),
+        None => Ok(gaps),
+    }
 }
 
-/// Returns a reason if too few of `operations` succeeded. The reason calls them `noun`.
-fn too_few_successes<C: Checker>(operations: &[&Op<C>], noun: &str) -> Option<String> {
-    let count = operations.len();
-    let successes = operations
+fn kind_of<C: Checker>(operation: &Op<C>) -> RequestKind<C> {
+    let input = &operation.input;
+    (discriminant(input), C::changes(input, None))
+}
+
+fn mark_fallbacks<'a, C: Checker>(workload: &[&'a Op<C>]) -> Vec<Attempt<'a, C>> {
+    // For each client, the kind of its first error since its last success.
+    let mut first_errors = HashMap::new();
+    let mut attempts = Vec::new();
+    for &operation in workload {
+        let kind = kind_of::<C>(operation);
+        let first_error = first_errors.get(&operation.client);
+        attempts.push(Attempt {
+            operation,
+            is_fallback: first_error.is_some_and(|first| *first != kind),
+        });
+
+        if operation.is_ok() {
+            first_errors.remove(&operation.client);
+        } else {
+            first_errors.entry(operation.client).or_insert(kind);
+        }
+    }
+    attempts
+}
+
+/// Applies the minimum rate of successes to one kind of request, if it was tried often enough.
+/// Returns a gap if the kind misses that rate only through its failed fallbacks.
+fn check_kind<C: Checker>(attempts: &[&Attempt<'_, C>]) -> Result<Option<CoverageGap>, String> {
+    let all: Vec<&Op<C>> = attempts.iter().map(|attempt| attempt.operation).collect();
+    if all.len() < MAX_ATTEMPTS_PER_SUCCESS {
+        return Ok(None);
+    }
+    let Some(example) = example_if_too_few_succeed::<C>(&all) else {
+        return Ok(None);
+    };
+
+    let request = explain::describe_request::<C>(example);
+    let successes = count_successes::<C>(&all);
+    let counted = attempts
+        .iter()
+        .filter(|attempt| attempt.operation.is_ok() || !attempt.is_fallback)
+        .count();
+    if counted >= MAX_ATTEMPTS_PER_SUCCESS && !has_minimum_rate(successes, counted) {
+        let noun = format!("requests like `{request}`");
+        return Err(explain_rate::<C>(&all, &noun, example));
+    }
+
+    Ok(Some(CoverageGap::FailedFallback {
+        request,
+        successes,
+        attempts: all.len(),
+    }))
+}
+
+fn count_successes<C: Checker>(operations: &[&Op<C>]) -> usize {
+    operations
         .iter()
         .filter(|operation| operation.is_ok())
-        .count();
-    if successes * MAX_ATTEMPTS_PER_SUCCESS >= count {
+        .count()
+}
+
+fn has_minimum_rate(successes: usize, attempts: usize) -> bool {
+    successes * MAX_ATTEMPTS_PER_SUCCESS >= attempts
+}
+
+/// Returns a typical failure if too few of `operations` succeeded.
+fn example_if_too_few_succeed<'a, C: Checker>(operations: &[&'a Op<C>]) -> Option<&'a Op<C>> {
+    if has_minimum_rate(count_successes::<C>(operations), operations.len()) {
         return None;
     }
 
     // Take the example from the middle of the history. The last operations are not typical,
     // because the end of the workload cut them off.
-    let example = operations[count / 2..]
+    let second_half = &operations[operations.len() / 2..];
+    second_half
         .iter()
-        .find(|operation| !operation.is_ok())?;
-    Some(format!(
-        "the history proves nothing: {successes} of {count} {noun} succeeded\nfor example: {}",
-        explain::describe_in_full::<C>(example)
-    ))
+        .copied()
+        .find(|operation| !operation.is_ok())
 }
 
-/// Applies the minimum rate of successes to each kind of request that was tried often enough.
-fn too_few_successes_of_one_kind<C: Checker>(workload: &[&Op<C>]) -> Option<String> {
-    // The kind of a request is its enum variant. Requests that are no enum, such as transactions,
-    // differ only in whether they may change the state.
-    let kinds = group_by_key(workload.iter().copied(), |operation| {
-        let input = &operation.input;
-        (discriminant(input), C::changes(input, None))
-    });
-
-    kinds
-        .iter()
-        .filter(|kind| kind.len() >= MAX_ATTEMPTS_PER_SUCCESS)
-        .find_map(|kind| too_few_successes::<C>(kind, "operations of one kind"))
+/// Says that too few of `operations` succeeded, and calls them `noun`.
+fn explain_rate<C: Checker>(operations: &[&Op<C>], noun: &str, example: &Op<C>) -> String {
+    format!(
+        "the history proves nothing: {} of {} {noun} succeeded\nfor example: {}",
+        count_successes::<C>(operations),
+        operations.len(),
+        explain::describe_in_full::<C>(example)
+    )
 }
 
 /// Returns a reason if no reply shows anything about the state.

@@ -41,7 +41,8 @@ pub enum Verdict {
     /// No reply is wrong, but too few operations succeeded to prove anything. This is the verdict
     /// if no read succeeded, if no change was acknowledged, or if less than 5% of all operations
     /// succeeded. The 5% limit also applies separately to each kind of request that was tried at
-    /// least 20 times.
+    /// least 20 times. There, a failed *fallback* does not count: a request whose client has had no
+    /// success since a request of another kind failed.
     Vacuous(String),
 }
 
@@ -102,11 +103,14 @@ impl CheckResult {
     /// Returns the verdict for a history in which no reply is wrong.
     pub(super) fn valid_unless_vacuous<C: Checker>(
         operations: &[Op<C>],
-        coverage_gaps: Vec<CoverageGap>,
+        mut coverage_gaps: Vec<CoverageGap>,
     ) -> Self {
-        let verdict = match vacuous::find_reason::<C>(operations) {
-            Some(reason) => Verdict::Vacuous(reason),
-            None => Verdict::Valid,
+        let verdict = match vacuous::check::<C>(operations) {
+            Err(reason) => Verdict::Vacuous(reason),
+            Ok(gaps) => {
+                coverage_gaps.extend(gaps);
+                Verdict::Valid
+            }
         };
         Self {
             verdict,

@@ -25,6 +25,8 @@ pub enum WarningMessage {
     UncheckedHistory { was_checked_before: bool },
     /// A history is valid, but the checker has found this gap in what it covers.
     InHistory(String),
+    /// The same for a gap that a test that is right can have.
+    HistoryNote(String),
     /// The requests of a history have waited for each other, because this call does not share its
     /// object.
     RequestsTookTurns(String),
@@ -146,7 +148,10 @@ pub enum WarningMessage {
 impl WarningMessage {
     /// Whether this is a *note*: a test that is right can have it, so it fails no strict test.
     pub fn is_note(&self) -> bool {
-        matches!(self, Self::ClockNote(_) | Self::RequestsTookTurns(_))
+        matches!(
+            self,
+            Self::ClockNote(_) | Self::HistoryNote(_) | Self::RequestsTookTurns(_)
+        )
     }
 
     /// The name of the node, if the warning is about its end, or a crash that it may have had.
@@ -231,6 +236,7 @@ impl fmt::Display for WarningMessage {
                  after the last operation",
             ),
             Self::InHistory(message)
+            | Self::HistoryNote(message)
             | Self::Outdated(message)
             | Self::Setup(message)
             | Self::SkipWentAhead(message)

@@ -86,7 +86,8 @@ pub enum Warning {
     ///   sent.
     ///
     /// If requests have waited for each other in [`Remote::with`](crate::Remote::with), the line
-    /// begins with `note (history)`, and fails no strict test.
+    /// begins with `note (history)`, and fails no strict test. So does the line about a kind of
+    /// request that hardly succeeded, because the clients sent it after other requests had failed.
     History,
     /// A fault never ran, or had no effect:
     /// - The workload of the nemesis ended before the fault, or the fault's nodes were down or
@@ -201,6 +202,7 @@ impl Warning {
             UnclearAnswer { .. } => Self::Answer,
             UncheckedHistory { .. }
             | InHistory(_)
+            | HistoryNote(_)
             | RequestsTookTurns(_)
             | SilentClient { .. }
             | PoorRecovery { .. }

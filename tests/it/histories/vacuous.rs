@@ -1,7 +1,7 @@
 //! Histories that fail their check because they prove nothing.
 
-use peer::history::RegisterInput::{Read, Write};
-use peer::history::RegisterOutput::{Done, Empty};
+use peer::history::RegisterInput::{Delete, Read, Write};
+use peer::history::RegisterOutput::{Done, Empty, Value};
 use peer::history::{Checker, History, Model, Registers, Verdict};
 use peer::prelude::*;
 use support::histories::reply;
@@ -34,7 +34,24 @@ async fn a_history_with_hardly_any_success_fails() {
     for value in 0..100 {
         history.client(0).invoke("x", Write(value)).ok(Done);
     }
-    assert_vacuous(&history, &["30 operations of one kind"]).await;
+    assert_vacuous(&history, &["1 of 30 requests like `read`"]).await;
+}
+
+#[peer_test(strict)]
+async fn a_fallback_that_hardly_succeeds_fails_no_strict_test() -> peer::Result {
+    let history = History::<Registers<u64>>::new();
+    let client = history.client(0);
+    for _ in 0..100 {
+        client.invoke("x", Write(1)).ok(Done);
+        client.invoke("x", Read).ok(Value(1));
+    }
+
+    // During a fault, the client tries a delete after each write that has failed.
+    for _ in 0..30 {
+        client.invoke("x", Write(1)).fail("no leader");
+        client.invoke("x", Delete).fail("no leader");
+    }
+    history.check().await
 }
 
 #[peer_test]

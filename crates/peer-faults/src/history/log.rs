@@ -321,7 +321,13 @@ impl<C: Checker> OperationLog<C> {
             warning.withdraw();
         }
         for gap in &checked.coverage_gaps {
-            self.warn_of_gap(gap.to_string());
+            let message = if gap.is_note() {
+                WarningMessage::HistoryNote(gap.to_string())
+            } else {
+                WarningMessage::InHistory(gap.to_string())
+            };
+            let warning = self.raise_warning(message);
+            self.warnings.coverage_gaps.extend(warning);
         }
 
         self.checked = Some(checked);
