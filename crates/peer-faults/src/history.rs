@@ -39,6 +39,7 @@ mod handle;
 mod keys;
 mod last_writes;
 mod log;
+mod outage;
 mod request_error;
 mod requests;
 mod retries;
@@ -50,6 +51,7 @@ pub use client::{Client, Invocation};
 pub use handle::History;
 pub(crate) use handle::install_observer;
 pub(crate) use log::{ClientTiming, HistoryOwner};
+pub(crate) use outage::{Outage, Requests};
 pub use peer_history::{
     Checker, Counterexample, Custom, Isolation, KeyValue, KeyValueInput, Lists, Log, LogInput,
     LogOutput, Model, Operation, Outcome, RegisterInput, RegisterOutput, Registers, Set, SetInput,

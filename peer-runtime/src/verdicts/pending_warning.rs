@@ -43,6 +43,8 @@ pub enum WarningMessage {
         operations: usize,
         within: Duration,
     },
+    /// Between two faults of a nemesis, the clients stopped succeeding, as `what` says.
+    Outage { what: String, last_attempt: String },
     /// The final phase of a history left this killed node down, because another node has its name.
     NotRestarted(String),
     /// The nemesis ended before it injected this fault.
@@ -292,6 +294,9 @@ impl fmt::Display for WarningMessage {
                  succeeded within {}, although no fault was in effect",
                 format_duration(*within)
             ),
+            Self::Outage { what, last_attempt } => {
+                write!(f, "{what}; the last attempt: {last_attempt}")
+            }
             Self::RoleNotFound(role) => {
                 write!(
                     f,

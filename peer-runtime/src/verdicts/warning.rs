@@ -78,6 +78,9 @@ pub enum Warning {
     ///   `lasting`, and none later.
     /// - Most operations failed during a whole recovery time of the nemesis, and fewer than 20
     ///   succeeded.
+    /// - Between two faults of the nemesis, or after the last one, all requests or all changes
+    ///   began to fail or to hang, and still did so 3 s later. In strict mode, that limit is the
+    ///   recovery time.
     /// - A client's last read of a set or a log was incomplete, and did not count.
     /// - `finally` did not restart a peer that the test had killed, because another peer has taken
     ///   its name.
@@ -206,6 +209,7 @@ impl Warning {
             | RequestsTookTurns(_)
             | SilentClient { .. }
             | PoorRecovery { .. }
+            | Outage { .. }
             | NotRestarted(_) => Self::History,
             FaultNotRun(_)
             | FaultIdle(_)

@@ -11,6 +11,7 @@ mod faults;
 mod mistakes;
 mod network;
 mod objects;
+mod outages;
 mod overlaps;
 mod recovery;
 mod replay;

@@ -152,5 +152,8 @@ async fn a_role_that_is_never_found_is_a_warning() {
 #[peer_test]
 async fn a_regression_test_warns_of_a_role_that_is_never_found() {
     let ran = run(&mut under_main!("repeats_without_its_leader")).failed();
-    ran.says(&["never found a node with the role `leader`"]);
+    ran.says(&[
+        "never found a node with the role `leader`",
+        "kill (after waiting in vain for the role leader)",
+    ]);
 }

@@ -13,6 +13,7 @@ use peer_history::{CheckResult, Checker, Limits, Op, Verdict, file};
 use tokio::sync::oneshot;
 
 use super::log::{ClientTiming, OperationLog};
+use super::outage::{Outage, Requests};
 use super::unsent;
 
 /// The time limit for the check of a history whose test has already failed.
@@ -39,6 +40,10 @@ pub(crate) trait AnyHistory: Send + Sync {
 
     /// Describes the last operation that ended without success.
     fn last_error(&self) -> Option<String>;
+
+    /// Returns the current outage among the `requests` that began after `since`. Clients that have
+    /// stopped have none.
+    fn find_outage(&self, since: Instant, requests: Requests) -> Option<Outage>;
 
     /// Makes `Client::key` revisit the old keys.
     fn revisit_old_keys(&self);
@@ -174,6 +179,10 @@ impl<C: Checker> AnyHistory for Mutex<OperationLog<C>> {
             .iter()
             .rfind(|operation| operation.is_error())
             .map(peer_history::describe_in_full::<C>)
+    }
+
+    fn find_outage(&self, since: Instant, requests: Requests) -> Option<Outage> {
+        self.lock().find_outage(since, requests)
     }
 
     fn set_client_timing(&self, timing: ClientTiming) {

@@ -19,6 +19,7 @@ use tokio::sync::watch;
 
 use super::choices::Choices;
 use super::keys;
+use super::outage::{self, Outage, Requests};
 use super::retries::Retries;
 
 const DEFAULT_LIMITS: Limits = Limits {
@@ -331,6 +332,21 @@ impl<C: Checker> OperationLog<C> {
         }
 
         self.checked = Some(checked);
+    }
+
+    /// Returns the current outage of the running workload, among the `requests` that began after
+    /// `since`.
+    pub(super) fn find_outage(&self, since: Instant, requests: Requests) -> Option<Outage> {
+        if self.workload.strong_count() == 0 {
+            return None;
+        }
+
+        let since = since.saturating_duration_since(self.created_at);
+        let first = self
+            .operations
+            .partition_point(|operation| operation.begin < since);
+        let operations = &self.operations[first..];
+        outage::find::<C>(operations, requests, self.created_at, Instant::now())
     }
 
     /// Returns the clients of the running workload that have no successful operation that began

@@ -81,11 +81,15 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// 2. If [`History::clients`](crate::history::History::clients) runs, it waits for
 ///    [progress](Self::progress) since the last fault.
 /// 3. It looks up the [roles](Self::role).
-/// 4. It injects the fault, and lets it [last](Self::lasting).
-/// 5. It heals the fault, and restarts the nodes that it has killed.
+/// 4. If the clients have an *outage*, it waits for the end of that, and looks the roles up again.
+///    In an outage, all requests, or all that change the state, have failed or hung for more than
+///    100 ms plus twice the time that the last success took.
+/// 5. It injects the fault, and lets it [last](Self::lasting).
+/// 6. It heals the fault, and restarts the nodes that it has killed.
 ///
-/// After the last fault, it repeats steps 1 and 2, and drops the workload. If only some clients
-/// still fail 3 s later, the test prints a warning for each of them. In strict mode, they have the
+/// After the last fault, it repeats steps 1, 2 and 4, and drops the workload. If only some clients
+/// still fail 3 s later, the test prints a warning for each of them. It also prints a warning for
+/// the first outage that lasts 3 s, and waits for no later one. In strict mode, both limits are the
 /// whole [`recovery`](Self::recovery) time. A test that passes prints its seed, and counts its
 /// faults and operations.
 ///
@@ -233,9 +237,9 @@ impl<'a> Nemesis<'a> {
     ///
     /// If this method is never called, the faults are a kill and a pause. A test with `network`
     /// also gets a partition, and a test with `disks` also gets a power loss on all nodes. The node
-    /// with each [role](Self::role) is killed, and isolated or else paused; while the role is
-    /// vacant, a random node takes its place. A campaign also isolates, delays and powers off
-    /// single nodes, pauses the node with each role, and slows all syncs. [`Fault::defaults`]
+    /// with each [role](Self::role) is killed, and isolated or else paused; if the role stays
+    /// vacant for 2 s, a random node takes its place. A campaign also isolates, delays and powers
+    /// off single nodes, pauses the node with each role, and slows all syncs. [`Fault::defaults`]
     /// stands for all of these. The test warns if a role never has a node, or if only some nodes
     /// have disks.
     ///
@@ -309,8 +313,8 @@ impl<'a> Nemesis<'a> {
     /// fault is extended until that many operations have succeeded. If the clients try to change
     /// the state, one change must succeed.
     ///
-    /// With 0, a fault follows after its gap, and may hit a cluster that is still recovering. The
-    /// nemesis then waits for 20 operations only after its last fault.
+    /// With 0, a fault follows after its gap, and may hit a cluster that is still recovering or has
+    /// an [outage](Self#a-run). The nemesis then waits for 20 operations only after its last fault.
     pub fn progress(self, operations: usize) -> Self {
         Self {
             progress: operations,
@@ -377,6 +381,7 @@ impl<'a> Nemesis<'a> {
     ///   example with a panic.
     /// - No operation or no change succeeded, or no node had the targeted role, within the
     ///   [`recovery`](Self::recovery) time.
+    /// - In strict mode, an [outage](Self#a-run) lasted for that time.
     /// - An [object](peer_runtime::Remote#kills-and-restarts) did not come back after a restart.
     /// - Power losses were injected, but none of them found a file in a node's directory.
     /// - A function of a custom fault failed or hung, or the pattern of a file fault never matched.

@@ -6,7 +6,7 @@
 //! the runner heals all faults at once. If the schedule has busy clients, a fourth future tells
 //! them of the changes of the cluster.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use peer_base::util::io_thread;
@@ -24,6 +24,7 @@ use super::nodes::evidence::{FaultEvidence, nemesis_error};
 use super::nodes::inject::Injector;
 use super::nodes::roles::Roles;
 use super::nodes::{changes, crashes};
+use super::outages::OutageWatch;
 use super::recovery::{Recovery, Stall};
 use super::runner::FaultRunner;
 use super::schedule::{Action, Schedule, Step, Target};
@@ -181,12 +182,14 @@ impl<'a> Player<'a> {
             cluster: &self.cluster,
             roles: &self.roles,
             recovery: &self.recovery,
+            outages: OutageWatch::new(&self.recovery),
             board: &injector.board,
+            evidence: &injector.evidence,
             requests: request_sender,
             deadline: Deadline::after(plan.time_limit),
             round_log: self.trial.round().map(|round| &round.log),
             needs_another_pass: &|passes| self.review_passes(schedule, passes),
-            has_recovered: Cell::default(),
+            recovered_gap: RefCell::default(),
             last_hit: RefCell::default(),
         };
 
@@ -194,7 +197,7 @@ impl<'a> Player<'a> {
             let mut stop = self.stop.subscribe();
             // The scheduler has many nested futures. Without the box, they would count towards the
             // compiler's `recursion_limit` in each test that awaits `Nemesis::run`.
-            let running = Box::pin(scheduler.run(&injector.evidence));
+            let running = Box::pin(scheduler.run());
             tokio::select! {
                 biased;
                 () = io_thread::wait_until_set(&mut stop) => ScheduleEnd::Stopped,

@@ -25,9 +25,9 @@ use crate::history::{AnyHistory, ChangeCounts, ClientTiming, find_violation};
 /// How many operations of each history must succeed between two episodes, unless the test sets
 /// another number.
 pub(super) const DEFAULT_PROGRESS: usize = 20;
-/// How long the end of a run waits for the last client to succeed after the others have. This
-/// applies only if a silent client is a warning, and does not fail the test.
-const SILENT_CLIENT_GRACE: Duration = Duration::from_secs(3);
+/// How long a client may stay silent at the end of a run, and how long an outage may last. This
+/// applies only if these are warnings that do not fail the test.
+const GRACE_BEFORE_WARNING: Duration = Duration::from_secs(3);
 /// So many changes must fail before the cluster counts as accepting none. One failure proves
 /// nothing, because its connection may have broken during the fault.
 const MIN_FAILED_CHANGES: usize = 2;
@@ -46,6 +46,8 @@ pub(super) struct Stall {
     kind: StallKind,
     /// Why the last operation, or the last search for the role, has failed.
     last_attempt: Option<String>,
+    /// Describes an outage that the schedule has passed over, and that has not ended since.
+    pub(super) earlier_outage: Option<String>,
 }
 
 enum StallKind {
@@ -54,14 +56,26 @@ enum StallKind {
     NoChange,
     /// No node had this role.
     VacantRole(String),
+    /// The clients stopped succeeding between two faults, as this text says. Only strict mode makes
+    /// that a stall.
+    Outage(String),
 }
 
 impl Stall {
-    pub(super) fn vacant_role(role: &str, last_attempt: Option<String>) -> Self {
+    fn new(kind: StallKind, last_attempt: Option<String>) -> Self {
         Self {
-            kind: StallKind::VacantRole(role.to_owned()),
+            kind,
             last_attempt,
+            earlier_outage: None,
         }
+    }
+
+    pub(super) fn vacant_role(role: &str, last_attempt: Option<String>) -> Self {
+        Self::new(StallKind::VacantRole(role.to_owned()), last_attempt)
+    }
+
+    pub(super) fn outage(what: String, last_attempt: String) -> Self {
+        Self::new(StallKind::Outage(what), Some(last_attempt))
     }
 }
 
@@ -115,10 +129,7 @@ impl<'a> ProgressMeter<'a> {
         } else {
             return None;
         };
-        Some(Stall {
-            kind,
-            last_attempt: self.history.last_error(),
-        })
+        Some(Stall::new(kind, self.history.last_error()))
     }
 }
 
@@ -193,28 +204,31 @@ impl Recovery {
     /// Warns of each client that has not succeeded since `faults` were healed at `healed_at`. The
     /// progress of the other clients would hide such a client.
     pub(super) async fn warn_of_silent_clients(&self, healed_at: Instant, faults: &str) {
-        let policy = self.incidents.policy();
         let histories = self.histories();
-
-        // A node may need much longer than the others, for example until TCP retransmits after a
-        // long partition. So it gets the whole recovery time if the warning would fail the test.
-        let judgement = judge_warning_of_test(Warning::History, policy);
-        let would_fail_test = matches!(judgement, IncidentJudgement::Fails(_));
-        let limit = if would_fail_test {
-            self.limit
-        } else {
-            self.limit.min(SILENT_CLIENT_GRACE)
-        };
         let have_all_succeeded = async || {
             histories
                 .iter()
                 .all(|history| history.silent_clients(healed_at).is_empty())
         };
-        let deadline = Deadline::after(limit);
+        let deadline = Deadline::after(self.time_until_warning());
         io_thread::within(deadline, eventually(UNLIMITED, have_all_succeeded)).await;
 
         for history in &histories {
             history.warn_of_silent_clients(healed_at, &format!("{faults} had ended"));
+        }
+    }
+
+    pub(super) fn judge_history_warning(&self) -> IncidentJudgement {
+        judge_warning_of_test(Warning::History, self.incidents.policy())
+    }
+
+    /// Returns how long clients may go without a success before that is a warning.
+    pub(super) fn time_until_warning(&self) -> Duration {
+        // A healthy node may need long, for example until TCP retransmits after a long partition.
+        // So it gets the whole recovery time if the warning would fail the test.
+        match self.judge_history_warning() {
+            IncidentJudgement::Fails(_) => self.limit,
+            _ => self.limit.min(GRACE_BEFORE_WARNING),
         }
     }
 
@@ -227,6 +241,9 @@ impl Recovery {
         nodes: &[Peer],
     ) -> Error {
         let mut lines = vec![self.stall_headline(&stall.kind, evidence)];
+        if let Some(outage) = stall.earlier_outage {
+            lines.push(format!("an outage had begun earlier: {outage}"));
+        }
         if let Some(problem) = stall.last_attempt {
             lines.push(format!("the last attempt: {problem}"));
         }
@@ -253,11 +270,17 @@ impl Recovery {
 
         let may_need_more_time =
             !evidence.has_destroyed_data() && down.len() != nodes.len() && obstacles.is_empty();
+        let mut hints = Vec::new();
         if may_need_more_time {
-            error.hint("if the cluster needs more time, raise `Nemesis::recovery`")
-        } else {
-            error
+            hints.push("if the cluster needs more time, raise `Nemesis::recovery`".to_owned());
         }
+        if matches!(stall.kind, StallKind::Outage(_)) {
+            hints.push(Warning::hint(&[Warning::History]));
+        }
+        if hints.is_empty() {
+            return error;
+        }
+        error.hint(hints.join("; "))
     }
 
     fn stall_headline(&self, kind: &StallKind, evidence: &FaultEvidence<'_>) -> String {
@@ -265,6 +288,7 @@ impl Recovery {
             StallKind::NoSuccess => "no operation succeeded".to_owned(),
             StallKind::NoChange => "the cluster answered reads, but accepted no change".to_owned(),
             StallKind::VacantRole(role) => format!("no node had the role `{role}`"),
+            StallKind::Outage(what) => return what.clone(),
         };
         let when = match evidence.describe_episode() {
             Some(faults) => format!("after {faults} had ended"),
@@ -275,7 +299,7 @@ impl Recovery {
     }
 
     /// Copies the list of histories, so that its lock is not held during a wait.
-    fn histories(&self) -> Vec<Arc<dyn AnyHistory>> {
+    pub(super) fn histories(&self) -> Vec<Arc<dyn AnyHistory>> {
         self.trial.histories.lock().clone()
     }
 }

@@ -63,8 +63,8 @@ impl ResolvedTarget {
         })
     }
 
-    /// Names the roles that the fault hits and its event, for the timeline of a report. For
-    /// example: `leader, after it printed "Won"`.
+    /// Names the roles that the fault hits, those that it has waited for in vain, and its event,
+    /// for the timeline of a report. For example: `leader, after it printed "Won"`.
     pub(super) fn remark(&self, step: &Step, trigger: Option<ObservedEvent<'_>>) -> String {
         let mut parts = Vec::new();
         for FoundHolder { role, node } in self.hit_roles() {
@@ -72,6 +72,13 @@ impl ResolvedTarget {
                 parts.push(role.clone());
             } else {
                 parts.push(format!("{} is {role}", node.handle.id().display_name()));
+            }
+        }
+
+        for RoleHolder { role, .. } in &step.holders {
+            let is_holder = |found: &FoundHolder| found.role.eq_ignore_ascii_case(role);
+            if !self.holders.iter().any(is_holder) {
+                parts.push(format!("after waiting in vain for the role {role}"));
             }
         }
 

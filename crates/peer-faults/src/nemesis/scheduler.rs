@@ -20,7 +20,7 @@
 //! But those faults may be the very reason for the wait. So each such wait has a limit, after which
 //! the scheduler goes on or lets the faults end.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -38,6 +38,7 @@ use super::nodes::cluster::Cluster;
 use super::nodes::evidence::FaultEvidence;
 use super::nodes::roles::{self, Roles};
 use super::nodes::triggers::{self, ArmedSteps, EventSource, NodeEvent};
+use super::outages::{Gap, OutageWatch};
 use super::recovery::{DEFAULT_PROGRESS, Recovery, Stall};
 use super::resolved_target::{ResolvedTarget, holders_by_rank};
 use super::schedule::{Event, RoleHolder, Schedule, Step, Target};
@@ -71,12 +72,14 @@ pub(super) enum Start {
     AfterEvent { source: EventSource, event: Event },
 }
 
-pub(super) struct Scheduler<'a, 'r> {
+pub(super) struct Scheduler<'a, 'r, 'e> {
     pub(super) schedule: &'a Schedule,
     pub(super) cluster: &'a Cluster,
     pub(super) roles: &'a Roles<'r>,
     pub(super) recovery: &'a Recovery,
+    pub(super) outages: OutageWatch<'a>,
     pub(super) board: &'a Board,
+    pub(super) evidence: &'a RefCell<FaultEvidence<'e>>,
     /// The runner ends when this sender has been dropped and all faults are healed.
     pub(super) requests: mpsc::UnboundedSender<InjectRequest>,
     /// After this time, no further fault begins.
@@ -85,15 +88,15 @@ pub(super) struct Scheduler<'a, 'r> {
     pub(super) round_log: Option<&'a Mutex<RoundLog>>,
     /// Decides whether another pass follows, given the number of completed passes.
     pub(super) needs_another_pass: &'a dyn Fn(u32) -> bool,
-    /// Whether the clients have made progress since the last fault.
-    pub(super) has_recovered: Cell<bool>,
+    /// The time since the last fault, once the clients have made progress in it.
+    pub(super) recovered_gap: RefCell<Option<Gap>>,
     /// The nodes of the last timed fault, for which `same node` stands.
     pub(super) last_hit: RefCell<Vec<Peer>>,
 }
 
-impl Scheduler<'_, '_> {
+impl Scheduler<'_, '_, '_> {
     /// Plays the schedule to its end.
-    pub(super) async fn run(self, evidence: &RefCell<FaultEvidence<'_>>) -> Result<(), Stall> {
+    pub(super) async fn run(self) -> Result<(), Stall> {
         let steps = &self.schedule.steps;
         let armed = RefCell::new(ArmedSteps::new(steps));
 
@@ -108,11 +111,16 @@ impl Scheduler<'_, '_> {
                 self.handle_event(&armed, node_event, source);
             });
 
-        tokio::select! {
+        let mut result = tokio::select! {
             biased;
             never = listening, if needs_events => match never {},
-            result = self.play_passes(&armed, evidence) => result,
+            result = self.play_passes(&armed) => result,
+        };
+
+        if let Err(stall) = &mut result {
+            stall.earlier_outage = self.outages.describe_unended();
         }
+        result
     }
 
     /// Logs a line or a sync of a node, and fires the first armed step that waits for it.
@@ -185,7 +193,7 @@ impl Scheduler<'_, '_> {
             Start::AfterEvent { source, .. } => Some(source.rank),
         };
 
-        self.has_recovered.set(false);
+        self.recovered_gap.replace(None);
         let is_custom = self.schedule.steps[index].action.is_custom();
         self.board.add(index, is_custom, source_rank);
         // The send cannot fail, because the runner receives until the scheduler is dropped.
@@ -197,11 +205,7 @@ impl Scheduler<'_, '_> {
     }
 
     /// Plays all passes, and then warns of the clients that have not recovered.
-    async fn play_passes(
-        &self,
-        armed: &RefCell<ArmedSteps<'_>>,
-        evidence: &RefCell<FaultEvidence<'_>>,
-    ) -> Result<(), Stall> {
+    async fn play_passes(&self, armed: &RefCell<ArmedSteps<'_>>) -> Result<(), Stall> {
         self.recovery.set_client_timing(self.schedule.clients);
         let mut healed_at = self.play_pass(armed).await?;
         let mut passes = 1;
@@ -212,7 +216,7 @@ impl Scheduler<'_, '_> {
 
         // A patient client would look like one that has not recovered.
         self.recovery.set_client_timing(ClientTiming::default());
-        let last_faults = evidence.borrow().describe_episode();
+        let last_faults = self.evidence.borrow().describe_episode();
         if let Some(faults) = last_faults {
             self.recovery
                 .warn_of_silent_clients(healed_at, &faults)
@@ -275,7 +279,7 @@ impl Scheduler<'_, '_> {
             // A second fault on a node is meant to find that node still recovering, so it requires
             // no progress of the clients.
             self.wait_for_recovery(wait, 0).await?;
-            self.has_recovered.set(false);
+            self.recovered_gap.replace(None);
         } else {
             self.wait_for_recovery(wait, self.recovery.operations)
                 .await?;
@@ -287,13 +291,24 @@ impl Scheduler<'_, '_> {
     /// the test requires none between its faults. Returns the time at which the last fault was
     /// healed.
     async fn wait_at_end_of_pass(&self) -> Result<Instant, Stall> {
-        self.has_recovered.set(false);
+        self.recovered_gap.replace(None);
         let operations = if self.recovery.operations == 0 {
             DEFAULT_PROGRESS
         } else {
             self.recovery.operations
         };
-        self.wait_for_recovery(self.schedule.rest, operations).await
+
+        loop {
+            let healed_at = self
+                .wait_for_recovery(self.schedule.rest, operations)
+                .await?;
+            self.wait_out_outages().await?;
+
+            // Otherwise a trigger has fired meanwhile.
+            if self.has_recovered() {
+                return Ok(healed_at);
+            }
+        }
     }
 
     /// Waits for `time` without a fault, and for so many successful operations. Begins again if a
@@ -305,17 +320,30 @@ impl Scheduler<'_, '_> {
 
             // Each step that arms a trigger divides a gap into two waits. Only the first wait of a
             // gap needs progress.
-            let operations = if self.has_recovered.get() {
-                0
-            } else {
-                operations
-            };
+            let operations = if self.has_recovered() { 0 } else { operations };
             let waiting = self.recovery.wait_for_progress(time, operations);
             if let Some(result) = self.board.while_empty(waiting).await {
-                self.has_recovered.set(true);
+                self.recovered_gap.borrow_mut().get_or_insert_with(|| Gap {
+                    began: healed_at,
+                    last_faults: self.evidence.borrow().describe_episode(),
+                });
                 return result.map(|()| healed_at);
             }
         }
+    }
+
+    fn has_recovered(&self) -> bool {
+        self.recovered_gap.borrow().is_some()
+    }
+
+    /// If the clients have stopped succeeding since their recovery, waits until they succeed again
+    /// or a trigger fires. Returns whether it has waited.
+    async fn wait_out_outages(&self) -> Result<bool, Stall> {
+        let Some(gap) = self.recovered_gap.borrow().clone() else {
+            return Ok(false);
+        };
+        let waiting = self.outages.wait_for_end(&gap);
+        self.board.while_empty(waiting).await.unwrap_or(Ok(true))
     }
 
     /// Begins a timed step, and waits until its fault is in effect. `active` are the steps that it
@@ -323,7 +351,16 @@ impl Scheduler<'_, '_> {
     async fn begin_step(&self, index: usize, active: &BTreeSet<usize>) -> Result<(), Stall> {
         let step = &self.schedule.steps[index];
         self.wait_for_ended_faults(active).await;
-        let target = self.resolve_target_or_end_faults(step, active).await?;
+        let mut target = self.resolve_target_or_end_faults(step, active).await?;
+
+        // The search for a role can take seconds, so the check for an outage follows it. After an
+        // outage, other nodes may have the roles.
+        if self.recovery.operations > 0 {
+            let has_waited = self.wait_out_outages().await?;
+            if has_waited {
+                target = self.resolve_target_or_end_faults(step, active).await?;
+            }
+        }
 
         // A role may return a peer that is not among the nodes. Other faults must spare that peer.
         let own_nodes = target
