@@ -221,8 +221,10 @@ fn a_history_with_too_few_successes_is_vacuous() {
     ));
 }
 
+type RegisterStep = (RegisterInput<u8>, Outcome<RegisterOutput<u8>>);
+
 /// Checks a history of one client, which repeats each list of steps 30 times.
-fn check_rounds(rounds: &[&[(RegisterInput<u8>, Outcome<RegisterOutput<u8>>)]]) -> CheckResult {
+fn check_rounds(rounds: &[&[RegisterStep]]) -> CheckResult {
     let steps = rounds.iter().flat_map(|round| [*round; 30].concat());
     let mut history = sequence(steps);
     for operation in &mut history {
