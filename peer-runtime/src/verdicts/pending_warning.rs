@@ -25,6 +25,8 @@ pub enum WarningMessage {
     UncheckedHistory { was_checked_before: bool },
     /// A history is valid, but the checker has found this gap in what it covers.
     InHistory(String),
+    /// The same for a gap that a test that is right can have.
+    HistoryNote(String),
     /// The requests of a history have waited for each other, because this call does not share its
     /// object.
     RequestsTookTurns(String),
@@ -41,6 +43,8 @@ pub enum WarningMessage {
         operations: usize,
         within: Duration,
     },
+    /// Between two faults of a nemesis, the clients stopped succeeding, as `what` says.
+    Outage { what: String, last_attempt: String },
     /// The final phase of a history left this killed node down, because another node has its name.
     NotRestarted(String),
     /// The nemesis ended before it injected this fault.
@@ -146,7 +150,10 @@ pub enum WarningMessage {
 impl WarningMessage {
     /// Whether this is a *note*: a test that is right can have it, so it fails no strict test.
     pub fn is_note(&self) -> bool {
-        matches!(self, Self::ClockNote(_) | Self::RequestsTookTurns(_))
+        matches!(
+            self,
+            Self::ClockNote(_) | Self::HistoryNote(_) | Self::RequestsTookTurns(_)
+        )
     }
 
     /// The name of the node, if the warning is about its end, or a crash that it may have had.
@@ -231,6 +238,7 @@ impl fmt::Display for WarningMessage {
                  after the last operation",
             ),
             Self::InHistory(message)
+            | Self::HistoryNote(message)
             | Self::Outdated(message)
             | Self::Setup(message)
             | Self::SkipWentAhead(message)
@@ -286,6 +294,9 @@ impl fmt::Display for WarningMessage {
                  succeeded within {}, although no fault was in effect",
                 format_duration(*within)
             ),
+            Self::Outage { what, last_attempt } => {
+                write!(f, "{what}; the last attempt: {last_attempt}")
+            }
             Self::RoleNotFound(role) => {
                 write!(
                     f,

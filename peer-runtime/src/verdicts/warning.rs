@@ -78,6 +78,9 @@ pub enum Warning {
     ///   `lasting`, and none later.
     /// - Most operations failed during a whole recovery time of the nemesis, and fewer than 20
     ///   succeeded.
+    /// - Between two faults of the nemesis, or after the last one, all requests or all changes
+    ///   began to fail or to hang, and still did so 3 s later. In strict mode, that limit is the
+    ///   recovery time.
     /// - A client's last read of a set or a log was incomplete, and did not count.
     /// - `finally` did not restart a peer that the test had killed, because another peer has taken
     ///   its name.
@@ -86,7 +89,8 @@ pub enum Warning {
     ///   sent.
     ///
     /// If requests have waited for each other in [`Remote::with`](crate::Remote::with), the line
-    /// begins with `note (history)`, and fails no strict test.
+    /// begins with `note (history)`, and fails no strict test. So does the line about a kind of
+    /// request that hardly succeeded, because the clients sent it after other requests had failed.
     History,
     /// A fault never ran, or had no effect:
     /// - The workload of the nemesis ended before the fault, or the fault's nodes were down or
@@ -201,9 +205,11 @@ impl Warning {
             UnclearAnswer { .. } => Self::Answer,
             UncheckedHistory { .. }
             | InHistory(_)
+            | HistoryNote(_)
             | RequestsTookTurns(_)
             | SilentClient { .. }
             | PoorRecovery { .. }
+            | Outage { .. }
             | NotRestarted(_) => Self::History,
             FaultNotRun(_)
             | FaultIdle(_)

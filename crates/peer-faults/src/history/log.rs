@@ -19,6 +19,7 @@ use tokio::sync::watch;
 
 use super::choices::Choices;
 use super::keys;
+use super::outage::{self, Outage, Requests};
 use super::retries::Retries;
 
 const DEFAULT_LIMITS: Limits = Limits {
@@ -321,10 +322,31 @@ impl<C: Checker> OperationLog<C> {
             warning.withdraw();
         }
         for gap in &checked.coverage_gaps {
-            self.warn_of_gap(gap.to_string());
+            let message = if gap.is_note() {
+                WarningMessage::HistoryNote(gap.to_string())
+            } else {
+                WarningMessage::InHistory(gap.to_string())
+            };
+            let warning = self.raise_warning(message);
+            self.warnings.coverage_gaps.extend(warning);
         }
 
         self.checked = Some(checked);
+    }
+
+    /// Returns the current outage of the running workload, among the `requests` that began after
+    /// `since`.
+    pub(super) fn find_outage(&self, since: Instant, requests: Requests) -> Option<Outage> {
+        if self.workload.strong_count() == 0 {
+            return None;
+        }
+
+        let since = since.saturating_duration_since(self.created_at);
+        let first = self
+            .operations
+            .partition_point(|operation| operation.begin < since);
+        let operations = &self.operations[first..];
+        outage::find::<C>(operations, requests, self.created_at, Instant::now())
     }
 
     /// Returns the clients of the running workload that have no successful operation that began
