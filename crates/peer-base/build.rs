@@ -1,7 +1,9 @@
 //! The build script of every crate that has one: the others are symbolic links to this file. It
-//! selects the back end of `src/os`, and the features that work with it.
+//! selects the back end of `src/os`, and the features that work with it. It also names the
+//! platform and the compiler.
 
 use std::env;
+use std::process::Command;
 
 /// Selects the portable back end on Linux with glibc, too, so that it can be tested there.
 const PORTABLE: &str = "PEER_BUILD_PORTABLE";
@@ -22,6 +24,9 @@ fn main() {
             "cargo::rustc-env=PEER_PLATFORM={}",
             env::var("TARGET").unwrap_or_default()
         );
+        if let Some(version) = compiler_version() {
+            println!("cargo::rustc-env=PEER_RUSTC_VERSION={version}");
+        }
     }
 
     define_cfg("linux_backend", is_linux);
@@ -41,6 +46,14 @@ fn main() {
         "exec",
         is_linux && is_x86 && variable_equals("CARGO_FEATURE_TRACER", "1"),
     );
+}
+
+/// The version of the compiler that builds this crate, and so the tests that depend on it.
+fn compiler_version() -> Option<String> {
+    let compiler = env::var_os("RUSTC")?;
+    let output = Command::new(compiler).arg("--version").output().ok()?;
+    let text = String::from_utf8(output.stdout).ok()?;
+    text.lines().next().map(str::to_owned)
 }
 
 fn variable_equals(variable: &str, value: &str) -> bool {

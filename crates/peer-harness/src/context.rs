@@ -2,6 +2,8 @@
 //! settings.
 
 pub(crate) mod concurrent;
+#[cfg(feature = "harness")]
+pub(crate) mod nextest_attempt;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod rerun;
 pub(crate) mod runner;

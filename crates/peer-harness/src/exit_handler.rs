@@ -29,6 +29,7 @@ use super::run::shared::used_fixtures;
 use super::run::shared::wire::CheckReply;
 use crate::context::runner;
 use crate::event::running;
+use crate::run_watcher;
 
 /// The exit status of a failed run. Libtest uses the same.
 pub(super) const FAILURE_STATUS: u8 = 101;
@@ -109,6 +110,7 @@ pub(super) fn record_test_failure() {
 }
 
 pub(super) fn register_plain_test(scope: &Scope) {
+    run_watcher::record_start(scope.name());
     RUNNING_PLAIN_TESTS.lock().push(scope.clone());
 }
 
@@ -117,6 +119,7 @@ pub(super) fn running_plain_tests() -> Vec<Scope> {
 }
 
 pub(super) fn unregister_plain_test(scope: &Scope) {
+    run_watcher::record_plain_end(scope.name());
     RUNNING_PLAIN_TESTS
         .lock()
         .retain(|running| running.id() != scope.id());
@@ -129,6 +132,7 @@ extern "C" fn on_exit(requested_status: c_int, _: *mut c_void) {
         return;
     }
 
+    run_watcher::record_exit_call();
     let running_tests = running::names();
     let sink = PEER_MAIN_SINK.get();
     let has_peer_main = sink.is_some();
@@ -171,6 +175,10 @@ extern "C" fn on_exit(requested_status: c_int, _: *mut c_void) {
     if must_fail && seems_successful {
         status = FAILURE_STATUS.into();
     }
+
+    // The portable back end can only guess whether the status 0 is the true one.
+    let is_status_known = status != 0 || !is_failure(status);
+    run_watcher::record_exit(is_status_known.then_some(status as u8));
 
     if is_early_exit || status != requested_status {
         // `exit_now` skips the remaining exit handlers, which would make these two calls.

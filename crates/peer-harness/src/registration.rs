@@ -7,7 +7,7 @@ use peer_node::protocol::registry;
 use peer_runtime::hook::{HarnessCallbacks, PEER_HARNESS};
 use peer_runtime::os::BeforeMain;
 
-use super::{declare, everywhere, fixture_process, plain_test, variable_check};
+use super::{declare, everywhere, fixture_process, plain_test, run_watcher, variable_check};
 
 #[linkme::distributed_slice(PEER_HARNESS)]
 static HARNESS: HarnessCallbacks = HarnessCallbacks {
@@ -27,8 +27,9 @@ fn before_main() -> bool {
 }
 
 /// Sets up the harness in a process that is no node. Never returns if `args` ask for a fixture
-/// process, which runs shared servers instead of tests.
+/// process, which runs shared servers instead of tests, or for the watcher of a run.
 fn before_main_of_origin(start: &BeforeMain, args: &[OsString]) {
+    run_watcher::serve_if_asked(start, args);
     panic::wrap_default_hook();
     plain_test::track_threads();
     variable_check::share_uses_across_run();

@@ -8,12 +8,12 @@ use std::fmt::Write;
 
 use peer_base::util::name;
 
-pub use self::summary::RunFacts;
 use crate::facts::description::PeerDescription;
 use crate::facts::files::CoreFile;
 use crate::facts::line::Line;
+use crate::facts::run::RunFacts;
 use crate::foreign::log_groups;
-use crate::page;
+use crate::page::{self, BundleTexts};
 use crate::phrases::format_seconds;
 use crate::render::palette::Palette;
 use crate::render::result::RenderedReport;
@@ -33,14 +33,19 @@ pub fn render_files(report: &Report, run: &RunFacts) -> Vec<(String, String)> {
     result.details.output = newest_lines_that_fit(result.details.output);
     result.details.repeats_live_output = true;
 
-    let mut files = render_plain_text_files(&result);
-    let plain_text_names = files.iter().map(|(name, _)| name.clone()).collect();
+    let mut files = render_plain_text_files(&result, run);
+    let plain_text_names: Vec<String> = files.iter().map(|(name, _)| name.clone()).collect();
 
     let line_classes =
         log_groups::classify(result.last_attempt.output.iter().map(|line| &*line.text));
-    let summary = summary::render_summary(&result, &line_classes, run, plain_text_names);
+    let summary = summary::render_summary(&result, &line_classes, run, plain_text_names.clone());
     let timeline = timeline::render_timeline(&result, &line_classes);
-    let page = page::render_bundle_page(&report.name, &summary, &timeline);
+    let texts = BundleTexts {
+        text_files: &plain_text_names,
+        summary: &summary,
+        timeline: &timeline,
+    };
+    let page = page::render_bundle_page(&result, run, &texts);
 
     files.push(("summary.json".to_owned(), summary));
     files.push(("timeline.jsonl".to_owned(), timeline));
@@ -49,10 +54,10 @@ pub fn render_files(report: &Report, run: &RunFacts) -> Vec<(String, String)> {
 }
 
 /// Returns the name and the contents of each `.txt` file that is not empty.
-fn render_plain_text_files(result: &RenderedReport<'_>) -> Vec<(String, String)> {
+fn render_plain_text_files(result: &RenderedReport<'_>, run: &RunFacts) -> Vec<(String, String)> {
     let facts = &result.last_attempt.bundle;
     let mut files = vec![
-        ("report.txt".to_owned(), result.failure_text(Palette::Plain)),
+        ("report.txt".to_owned(), render_report(result, run)),
         (
             "stacks.txt".to_owned(),
             stacks::render_stacks(&facts.stacks, &facts.suspended_functions),
@@ -73,6 +78,18 @@ fn render_plain_text_files(result: &RenderedReport<'_>) -> Vec<(String, String)>
         *text = Palette::Plain.sanitize(text).into_owned();
     }
     files
+}
+
+/// Renders the full report, with the commit and the toolchain below its heading.
+fn render_report(result: &RenderedReport<'_>, run: &RunFacts) -> String {
+    let report = result.failure_text(Palette::Plain);
+    let build_lines = run.build_lines();
+    match report.split_once('\n') {
+        Some((heading, rest)) if !build_lines.is_empty() => {
+            format!("{heading}\n{}\n\n{rest}", build_lines.join("\n"))
+        }
+        _ => report,
+    }
 }
 
 /// Returns as many of the last lines of `output` as fit into a bundle.

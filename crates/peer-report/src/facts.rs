@@ -12,4 +12,6 @@ pub mod node_status;
 pub mod place;
 pub mod process;
 pub mod replay;
+pub mod revision;
+pub mod run;
 pub mod timeline;

@@ -1,6 +1,9 @@
 //! The HTML pages of a bundle, a run and a campaign. Each page is self-contained: it needs no
 //! network and no other file.
 //!
+//! Each page can also be read where a content security policy forbids scripts and inline styles, as
+//! that of Jenkins does. It then gets its styles from a file in the directory of the run.
+//!
 //! The timeline of a bundle has a lane for each node, in the order of the labels, and one for the
 //! test. The lane of the test shows its output, the attempts of `eventually` with equal results
 //! folded, and its TCP connections to the nodes. A plain test has a lane from its first use of its
@@ -24,63 +27,12 @@
 //! becomes a tooltip, and so does a whole line of JSON or logfmt, of which the page shows the
 //! level, the message and the fields.
 
+mod bundle;
 mod campaign;
 mod html;
+mod run;
 
+pub use bundle::{BundleTexts, render_bundle_page};
 pub use campaign::render_campaign_page;
-use html::STYLE;
-pub use html::{FILE_NAME, escape_html};
-
-/// The script of a bundle's page. Each file uses the definitions of those before it, and the
-/// timeline has its strips in the order of their files.
-const BUNDLE_SCRIPT: &str = concat!(
-    include_str!("page/page.js"),
-    include_str!("page/files.js"),
-    include_str!("page/timeline.js"),
-    include_str!("page/bars.js"),
-    include_str!("page/faults.js"),
-    include_str!("page/workload.js"),
-    include_str!("page/counterexample.js"),
-    include_str!("page/cycle.js"),
-);
-
-/// Renders the page of a bundle of the test `name`, which shows its `summary.json` and
-/// `timeline.jsonl`.
-pub fn render_bundle_page(name: &str, summary: &str, timeline: &str) -> String {
-    format!(
-        include_str!("page/page.html"),
-        name = escape_html(name),
-        style = STYLE,
-        // Escape `<`, which could close the script element that contains the data.
-        summary = summary.replace('<', "\\u003c"),
-        timeline = timeline.replace('<', "\\u003c"),
-        script = BUNDLE_SCRIPT,
-    )
-}
-
-/// Returns the beginning of a run's index page. Rows are appended to it.
-pub fn render_run_index_start(started: &str) -> String {
-    format!(
-        include_str!("page/list.html"),
-        style = STYLE,
-        script = include_str!("page/list.js"),
-        started = started
-    )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn no_text_ends_the_script_or_the_title() {
-        let page = render_bundle_page(
-            "a::b<c>",
-            r#"{"cause":"</script>{script}"}"#,
-            r#"{"text":"<!--"}"#,
-        );
-        assert!(page.contains("<title>a::b&lt;c></title>"));
-        assert!(page.contains(r#"{"cause":"\u003c/script>{script}"}"#));
-        assert!(page.contains(r#"{"text":"\u003c!--"}"#));
-    }
-}
+pub use html::{FILE_NAME, STYLE, STYLESHEET_FILE, escape_html};
+pub use run::{ROW_START, changes_run_totals, render_run_page};

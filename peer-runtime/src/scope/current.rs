@@ -245,6 +245,7 @@ pub(super) fn start_labelled(options: StartOptions, label: Option<Arc<str>>) -> 
 /// otherwise, or if that fails, in the system's temporary directory (`TMPDIR`, or `/tmp`). Its name
 /// is `<executable>-<test>-<ospid>-<n>`, with `::` replaced by `-`, so that no two tests, runs or
 /// attempts share a directory. The directory of an `#[init_per_group]` hook belongs to its group.
+/// Under Bazel, `TEST_TMPDIR` comes first, if its path leaves room for a Unix socket.
 ///
 /// The directory is removed once the test has passed and its linked peers have ended. If the test
 /// fails, the directory is kept and the report gives its path. Set `PEER_KEEP_DIRS=1` in the

@@ -26,3 +26,6 @@ pub use private_layout::has_test_executable_name;
 pub(crate) use programs::{build_command, outdated_warning, relocated_path};
 pub(crate) use query::workspace_binary_name;
 pub(crate) use runner::{RunnerInvocation, without_cargo_variables};
+
+/// The output of `rustc --version` for the compiler that has built this executable.
+pub const COMPILER_VERSION: Option<&str> = option_env!("PEER_RUSTC_VERSION");

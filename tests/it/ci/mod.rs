@@ -3,6 +3,8 @@
 //! `UPDATE_GOLDEN=1 cargo test --test it ci::formats::` writes the files in `golden/` again; read
 //! every line of the difference.
 
+mod bazel;
+mod dying;
 mod formats;
 mod github;
 mod json;

@@ -50,6 +50,20 @@ impl Page {
         edit(&self.file, "timeline", |_| lines.join("\n"));
     }
 
+    /// Replaces the cards of the nodes with empty ones for these names.
+    fn set_cards(&self, names: &[&str]) {
+        let html = std::fs::read_to_string(&self.file).unwrap();
+        let (before, rest) = html.split_once("<section id=\"nodes\">").unwrap();
+        let (_, after) = rest.split_once("</section>").unwrap();
+
+        let mut cards = String::new();
+        for name in names {
+            cards += &format!("<div class=\"card\" data-node=\"{name}\"><h3></h3></div>");
+        }
+        let html = format!("{before}<section id=\"nodes\">{cards}</section>{after}");
+        std::fs::write(&self.file, html).unwrap();
+    }
+
     /// Returns what `function` of `page.js` finds.
     fn inspect(&self, browser: &Browser, function: &str) -> Value {
         edit(&self.file, "data", |_| self.summary.to_string());
@@ -214,6 +228,7 @@ async fn nodes_are_in_natural_order_and_faults_are_named_by_their_action() {
         node("b@h", "nodes[2]"),
         node("c@h", "nodes[1]"),
     ]);
+    page.set_cards(&["a", "b", "c"]);
     page.set_bands(&[
         band(1.0, 3.0, "nodes[1]: kill leader"),
         band(1.0, 0.001, "loss 50 %: nodes[1] <-> nodes[2]"),

@@ -17,6 +17,7 @@ mod memory;
 mod pages;
 mod plain_tests;
 mod rerun;
+mod revisions;
 mod secrets;
 mod tutorial;
 mod wording;

@@ -31,9 +31,9 @@ const lanes = () => ({
     errors: all("svg .error").length,
     connections: all("svg .connection").filter(path => path.getTotalLength() > 0).length,
   },
-  cards: texts("#sources h3"),
-  blamed: texts(".blamed h3"),
 });
+
+const visible = () => ({ text: document.body.innerText });
 
 function repeats() {
   const shown = () => texts("#lines .warning span:last-child"), folded = shown();
@@ -50,4 +50,4 @@ const index = () => ({
   details: texts("#results pre:not(:empty)"),
 });
 
-Object.assign(globalThis, { bundle, lanes, repeats, index });
+Object.assign(globalThis, { bundle, lanes, visible, repeats, index });

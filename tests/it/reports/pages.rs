@@ -12,6 +12,7 @@ use support::runs::{STOCK_SUITE, assert_has_line};
 use support::{Folder, Harness, command, run, says};
 
 use crate::ci::nextest::nextest;
+use crate::harness::assertions::{assert_lacks, assert_occurs};
 use crate::harness::suites::main_suite;
 
 const LIGHT: Browser = Browser::DESKTOP;
@@ -106,15 +107,13 @@ fn check_index_of_nextest_run(browser: &Browser, bundle: &Path) {
 
 #[peer_test]
 #[ignore = "slow: starts Chromium"]
-fn the_page_has_the_lane_of_the_test_and_blames_only_with_proof() {
+fn the_page_has_the_lane_of_the_test() {
     installed("chromium", "chromium");
     let folder = Folder::new();
     run(&mut dumping(main_suite(&["prints_and_polls"]), &folder)).failed();
 
-    let [(bundle, summary)] = bundles(&folder);
-    let page = bundle.join("index.html");
-    check_lanes(&page);
-    check_blame(&page, summary);
+    let [(bundle, _)] = bundles(&folder);
+    check_lanes(&bundle.join("index.html"));
 }
 
 /// Adds a connection to the timeline of a page, and checks its lanes.
@@ -141,33 +140,41 @@ fn check_lanes(page: &Path) {
     assert_eq!(found["drawn"], json!({ "errors": 2, "connections": 1 }));
 }
 
-/// Gives a page a first cause of each class, and checks which nodes it blames.
-fn check_blame(page: &Path, mut summary: Value) {
-    let site = json!({ "node": summary["nodes"][0]["name"], "location": "src/kv.rs:1" });
-    let source = json!({ "location": "src/kv.rs:1", "line": 1, "first_line": 1, "text": "lock()" });
-    summary["sources"].as_array_mut().unwrap().push(source);
+#[peer_test]
+#[ignore = "slow: starts Chromium"]
+fn the_pages_can_be_read_as_jenkins_serves_them_and_scripts_repeat_nothing() {
+    installed("chromium", "chromium");
+    let folder = Folder::new();
+    let tests = main_suite(&["evidence::asserts_after_a_crash", "hanging::passes_too"]);
+    run(&mut dumping(tests, &folder)).failed();
+    let [(bundle, summary)] = bundles(&folder);
+    let run = bundle.ancestors().nth(2).unwrap();
 
-    // Without a proof, the card of the failure comes first.
-    for (class, card_index, title, blamed) in [
-        (
-            "proof",
-            0,
-            "First cause",
-            json!(["cluster[0]", "cluster[1]"]),
-        ),
-        ("path", 1, "Where the request waited", json!([])),
-        ("unknown", 1, "Cause unknown", json!([])),
+    let page = bundle.join("index.html");
+    let without_scripts = LIGHT.read_without_scripts(run, &page);
+    let with_scripts = inspect(&LIGHT, &page, "visible")["text"].to_string();
+    says(
+        &without_scripts,
+        &["SIGABRT", "</script><!--<img id=injected>", "needs scripts"],
+    );
+    assert_lacks(&without_scripts, "Drag to zoom");
+    assert_lacks(&with_scripts, "needs scripts");
+    for part in [
+        "First cause: nodes[1]",
+        "// the bug",
+        "command line and options",
+        "summary.json",
+        "#a.log",
+        summary["toolchain"].as_str().unwrap(),
     ] {
-        summary["first_cause"] = json!({ "text": "", "class": class, "sites": [site] });
-        edit(page, "data", |_| summary.to_string());
-
-        let found = inspect(&LIGHT, page, "lanes");
-        assert_eq!(
-            found["cards"][card_index],
-            format!("{title}: cluster[0] src/kv.rs:1")
-        );
-        assert_eq!(found["blamed"], blamed, "{class}");
+        says(&without_scripts, &[part]);
+        assert_occurs(&with_scripts, part, without_scripts.matches(part).count());
     }
+
+    let index = LIGHT.read_without_scripts(run, &run.join("index.html"));
+    let (failed, _) = index.split_once("hanging::passes_too").unwrap();
+    says(failed, &["1 failed", "asserts_after_a_crash", "SIGABRT"]);
+    remove_kept(&summary);
 }
 
 #[peer_test]

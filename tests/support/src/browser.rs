@@ -1,10 +1,12 @@
 //! Opens the HTML pages of a run in headless Chromium.
 
+use std::ffi::OsStr;
 use std::fs;
 use std::path::Path;
 
 use serde_json::Value;
 
+use crate::artifact_server::{self, PROBE_FILE};
 use crate::dumps::text;
 use crate::folder::Folder;
 use crate::installed::installed;
@@ -35,7 +37,7 @@ impl Browser {
         fs::write(&probed_page, text(page) + &probe).unwrap();
 
         let profile = Folder::new();
-        let ran = self.dump_dom(&probed_page, &profile);
+        let ran = self.dump_dom(probed_page.as_os_str(), &profile);
         let found = parse_probe_result(&ran.stdout).unwrap_or_else(|| panic!("{}", ran.text()));
 
         assert!(
@@ -50,8 +52,33 @@ impl Browser {
         found
     }
 
+    /// Loads a page in the directory of a `run` as Jenkins serves it, and returns its visible text.
+    /// Panics if the page has no styles, has a broken link, or has an element with the id
+    /// `injected`.
+    pub fn read_without_scripts(&self, run: &Path, page: &Path) -> String {
+        let probe = format!(
+            "<script>{}</script><iframe src=\"{}\"></iframe>",
+            include_str!("browser_frame.js"),
+            page.strip_prefix(run).unwrap().display()
+        );
+        fs::write(run.join(PROBE_FILE), probe).unwrap();
+
+        let url = format!("http://{}/{PROBE_FILE}", artifact_server::serve(run));
+        let ran = self.dump_dom(url.as_ref(), &Folder::new());
+        let found = parse_probe_result(&ran.stdout).unwrap_or_else(|| panic!("{}", ran.text()));
+
+        assert!(
+            found["is_styled"] == true && found["injected"] == false,
+            "{found:#}"
+        );
+        for link in found["links"].as_array().unwrap() {
+            assert!(run.join(link.as_str().unwrap()).is_file(), "{link}");
+        }
+        found["text"].as_str().unwrap().to_owned()
+    }
+
     /// Runs Chromium, which prints the page after its scripts have run.
-    fn dump_dom(&self, page: &Path, profile: &Folder) -> Ran {
+    fn dump_dom(&self, page: &OsStr, profile: &Folder) -> Ran {
         let mut chromium = command(installed("chromium", "chromium"));
         chromium.args([
             "--headless",
@@ -59,11 +86,11 @@ impl Browser {
             "--dump-dom",
             &format!("--window-size={},1000", self.width),
         ]);
-        // The pages need no network.
+        // The pages need no network beyond loopback.
         chromium.args([
             "--disable-background-networking",
             "--no-proxy-server",
-            "--host-resolver-rules=MAP * ~NOTFOUND",
+            "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
         ]);
         // The sandbox refuses root, and needs user namespaces. The browser opens only our own page.
         chromium.arg("--no-sandbox");

@@ -66,8 +66,8 @@ fn add_shrunk_schedule(finding: &CampaignFinding) -> io::Result<()> {
 
 /// Replaces `file`. A reader finds the old text or the new one, even if this process is killed.
 ///
-/// Proof of ownership: `file` is in the directory of a bundle or a campaign, which this process has
-/// created.
+/// Proof of ownership: `file` is in the directory of a run, a bundle or a campaign, which this run
+/// has created.
 pub(crate) fn write_atomically(file: &Path, text: &str) -> io::Result<()> {
     let temporary = file.with_extension("new");
     fs::write(&temporary, text)?;

@@ -7,7 +7,6 @@ use std::io::{self, Write};
 use peer_base::util::setting;
 
 use super::error::BundleWriteError;
-use super::run_directory;
 use super::run_index::IndexEntry;
 
 /// The environment variable that names the Markdown file which GitHub shows on the job's page.
@@ -15,9 +14,14 @@ const SUMMARY_VARIABLE: &str = "GITHUB_STEP_SUMMARY";
 /// GitHub drops the whole summary of a step if it exceeds 1 MiB.
 const MAX_SUMMARY_BYTES: u64 = 1_000_000;
 
+/// The file of the summary. `None` if this is no GitHub Actions job.
+pub(crate) fn path() -> Option<String> {
+    setting::read_text(SUMMARY_VARIABLE)
+}
+
 /// Adds the line for an attempt, unless it has passed or this is no GitHub Actions job.
 pub(crate) fn append_entry(entry: &IndexEntry<'_>) -> Result<(), BundleWriteError> {
-    let Some(path) = setting::read_text(SUMMARY_VARIABLE) else {
+    let Some(path) = path() else {
         return Ok(());
     };
 
@@ -35,7 +39,7 @@ pub(crate) fn append_entry(entry: &IndexEntry<'_>) -> Result<(), BundleWriteErro
     let line = format!(
         "- {} in {} {result}\n",
         code_span(entry.name),
-        code_span(&run_directory::executable_name())
+        code_span(entry.executable)
     );
 
     append_line(&path, &line).map_err(|error| BundleWriteError::JobSummary {

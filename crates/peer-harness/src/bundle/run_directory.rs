@@ -9,12 +9,13 @@
 //! | default, a workspace member, `--target`, `build.build-dir` | `target/peer-dumps` of the workspace |
 //! | `--target-dir`, `CARGO_TARGET_DIR`, `build.target-dir` | `peer-dumps` in that directory |
 //! | a nextest archive | `target/peer-dumps` of the remapped workspace, or `peer-dumps` in `CARGO_TARGET_DIR` |
+//! | Bazel | `peer-dumps` in `TEST_UNDECLARED_OUTPUTS_DIR` |
 //! | a test executable that was copied elsewhere | none, and the report says so |
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{LazyLock, OnceLock};
 use std::time::SystemTime;
 use std::{fs, io};
 
@@ -26,6 +27,7 @@ use peer_runtime::process::client;
 use peer_runtime::resources::qualified_pid::QualifiedPid;
 use peer_runtime::resources::retention;
 use peer_runtime::resources::run_mark::{self, MarkedRun};
+use peer_runtime::util::bazel;
 
 use crate::context::target_paths;
 
@@ -36,6 +38,9 @@ pub(super) const COPIED_BYTES_FILE: &str = "copied-bytes.txt";
 /// relative path is resolved in cargo's target directory. An empty value or `off` disables bundles.
 pub(super) const DUMP_DIR_VARIABLE: &str = "PEER_DUMP_DIR";
 
+/// The default name of the [`parent`].
+const PARENT_NAME: &str = "peer-dumps";
+
 /// This many bytes of its start are enough to recognize an index or a journal.
 const HEAD_BYTES: u64 = 512;
 
@@ -45,8 +50,27 @@ const MAX_CREATION_RETRIES: usize = 10;
 /// Whether this process has created the [`parent`] of the run directories.
 static HAS_CREATED_PARENT: AtomicBool = AtomicBool::new(false);
 
+/// The run of a process that no runner has started, but one of the run's tests.
+struct JoinedRun {
+    runner_pid: u32,
+    name: String,
+}
+
+static JOINED_RUN: OnceLock<JoinedRun> = OnceLock::new();
+
+/// Makes this process a part of the run with this [`runner_pid`] and [`NAME`].
+pub(crate) fn join_run(runner_pid: u32, name: String) {
+    JOINED_RUN.get_or_init(|| JoinedRun { runner_pid, name });
+    // Find the target directory now, because nextest removes an extracted archive at its end.
+    parent();
+}
+
 /// The name of the directory of this run.
-pub(super) static NAME: LazyLock<String> = LazyLock::new(|| {
+pub(crate) static NAME: LazyLock<String> = LazyLock::new(|| {
+    if let Some(run) = JOINED_RUN.get() {
+        return run.name.clone();
+    }
+
     let runner = runner_pid();
     let started = humantime::format_rfc3339_seconds(start_time(runner));
     // GitHub does not allow colons in the file names of an artifact.
@@ -54,8 +78,11 @@ pub(super) static NAME: LazyLock<String> = LazyLock::new(|| {
 });
 
 /// The process whose exit ends this run.
-pub(super) fn runner_pid() -> u32 {
-    client::runner_pid().unwrap_or_else(std::process::id)
+pub(crate) fn runner_pid() -> u32 {
+    match JOINED_RUN.get() {
+        Some(run) => run.runner_pid,
+        None => client::runner_pid().unwrap_or_else(std::process::id),
+    }
 }
 
 /// Whether bundles are written, which is the default. [`DUMP_DIR_VARIABLE`] can turn them off.
@@ -63,10 +90,22 @@ pub(crate) fn is_enabled() -> bool {
     target_paths::is_enabled(DUMP_DIR_VARIABLE)
 }
 
-/// The directory that contains all run directories. `None` if cargo did not build this executable
-/// and `PEER_DUMP_DIR` names no directory.
-pub(super) fn parent() -> Option<PathBuf> {
-    target_paths::resolve(DUMP_DIR_VARIABLE, "peer-dumps")
+/// The directory that contains all run directories. `None` if cargo did not build this executable,
+/// Bazel does not run it, and `PEER_DUMP_DIR` names no directory.
+pub(crate) fn parent() -> Option<PathBuf> {
+    match bazel::outputs_dir() {
+        Some(outputs) => Some(target_paths::resolve_in(
+            &outputs,
+            DUMP_DIR_VARIABLE,
+            PARENT_NAME,
+        )),
+        None => target_paths::resolve(DUMP_DIR_VARIABLE, PARENT_NAME),
+    }
+}
+
+/// Whether a variable names the [`parent`], which shows that something collects the bundles.
+pub(crate) fn is_parent_chosen() -> bool {
+    bazel::outputs_dir().is_some() || target_paths::chosen_path(DUMP_DIR_VARIABLE).is_some()
 }
 
 /// Removes the directory of this run if it has nothing but its mark and [`COPIED_BYTES_FILE`].
@@ -98,7 +137,7 @@ pub(super) fn remove_if_empty(run: &Path) {
 
 /// Returns the directory of this run. If it does not exist yet, creates it and removes the
 /// directories of old runs.
-pub(super) fn create() -> io::Result<PathBuf> {
+pub(crate) fn create() -> io::Result<PathBuf> {
     create_and_fill(|run| Ok(run.to_owned()))
 }
 
@@ -343,7 +382,7 @@ mod tests {
             let path = create(day, runner);
             let started = format!("2020-01-{day_in_index:02}T00:00:00Z");
             let index = path.join(page::FILE_NAME);
-            fs::write(&index, page::render_run_index_start(&started)).unwrap();
+            fs::write(&index, page::render_run_page(&started, "")).unwrap();
             let index = fs::File::open(index).unwrap();
             index.set_modified(SystemTime::UNIX_EPOCH).unwrap();
             path

@@ -1,5 +1,5 @@
-//! The index page of a test run. No test process knows whether it is the last of the run. So each
-//! process only appends its rows, and the page itself computes the totals.
+//! The index page of a test run. No test process knows whether it is the last of the run. So the
+//! page is complete after each row.
 //!
 //! The run directory is not created before the first failure. Until then, the rows are kept in a
 //! journal file in cargo's `tmp` directory.
@@ -13,22 +13,22 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use peer_base::util::timeouts::MIN_BUNDLE_RETENTION;
-use peer_report::page::{self, escape_html};
+use peer_report::page::{self, ROW_START, escape_html};
 use peer_runtime::os::secure_dir;
 use peer_runtime::resources::{self, retention, run_mark};
 use peer_runtime::util::locked_file::LockedFile;
 use rustix::fs::{FlockOperation, flock};
 
+use super::campaign::write_atomically;
 use super::run_directory;
 
 /// The name of the journal, in a directory that is named after its run.
 const JOURNAL_FILE: &str = "rows.html";
-/// The beginning of each row.
-const ROW_START: &str = "<tr data-verdict=";
 
 /// The result of one attempt.
 pub(crate) struct IndexEntry<'a> {
     pub(crate) name: &'a str,
+    pub(crate) executable: &'a str,
     /// The verdict, spelled as in JSON reports.
     pub(crate) verdict: &'static str,
     /// A label such as `attempt 1 of 3`. Empty if the test has neither rounds nor retries.
@@ -36,6 +36,8 @@ pub(crate) struct IndexEntry<'a> {
     /// Whether an earlier attempt failed.
     pub(crate) is_retry: bool,
     pub(crate) took: Duration,
+    /// The time by which the page orders the attempts of a test.
+    pub(crate) ended: SystemTime,
     /// One line that says why the attempt failed or was skipped.
     pub(crate) headline: &'a str,
     /// The first lines that follow the failure in the report. May be empty.
@@ -62,26 +64,34 @@ pub(crate) fn append_entry(entry: &IndexEntry<'_>) -> io::Result<()> {
     }
 
     run_mark::hold(&run, run_directory::runner_pid());
-    let mut index = File::options()
-        .append(true)
-        .create(true)
-        .open(run.join(page::FILE_NAME))?;
-    let mut text = String::new();
-    let is_new_index = index.metadata()?.len() == 0;
+    let index_path = run.join(page::FILE_NAME);
+    let row = render_row(entry, &run);
+    let is_new_index = !fs::metadata(&index_path).is_ok_and(|index| index.len() > 0);
+    // Without the lock, a new page could lose a row that another process is appending.
+    let is_arranged_anew = page::changes_run_totals(entry.verdict) && journal.is_ok();
+    if !is_new_index && !is_arranged_anew {
+        let mut index = File::options().append(true).open(index_path)?;
+        return index.write_all(row.as_bytes());
+    }
+
+    let mut rows = Vec::new();
     if is_new_index {
-        let started =
-            run_directory::parse_start_time(&run_directory::NAME).unwrap_or_else(SystemTime::now);
-        text =
-            page::render_run_index_start(&humantime::format_rfc3339_seconds(started).to_string());
+        fs::write(run.join(page::STYLESHEET_FILE), page::STYLE)?;
         // If the journal could not be opened, continue without it. The index then lacks only the
         // tests that passed before the first failure.
         if let Ok(journal) = &journal {
-            (&journal.file).read_to_string(&mut text)?;
+            (&journal.file).read_to_end(&mut rows)?;
         }
+    } else {
+        rows = fs::read(&index_path)?;
     }
+    rows.extend(row.as_bytes());
 
-    text += &render_row(entry, &run);
-    index.write_all(text.as_bytes())
+    let started =
+        run_directory::parse_start_time(&run_directory::NAME).unwrap_or_else(SystemTime::now);
+    let started = humantime::format_rfc3339_seconds(started).to_string();
+    let html = page::render_run_page(&started, &String::from_utf8_lossy(&rows));
+    write_atomically(&index_path, &html)
 }
 
 /// Opens and locks the journal of this run. The lock also guards the index. When the journal is
@@ -152,7 +162,7 @@ fn render_row(entry: &IndexEntry<'_>, run: &Path) -> String {
     let fact = escape_html(entry.first_facts);
     let cause = escape_html(entry.cause_key);
     let name = escape_html(entry.name);
-    let executable = escape_html(&run_directory::executable_name());
+    let executable = escape_html(entry.executable);
     let headline = escape_html(entry.headline);
 
     let link = href_attribute(entry.page, run).unwrap_or_default();
@@ -162,7 +172,7 @@ fn render_row(entry: &IndexEntry<'_>, run: &Path) -> String {
     };
 
     let took = entry.took.as_secs_f64();
-    let ended = humantime::format_rfc3339_millis(SystemTime::now());
+    let ended = humantime::format_rfc3339_millis(entry.ended);
     format!(
         "{ROW_START}\"{verdict}\" data-retry=\"{is_retry}\" data-ended=\"{ended}\" \
          data-cause=\"{cause}\"><td>{verdict}<td><a{link}>{name}</a> \

@@ -10,6 +10,7 @@ use peer_base::util::mutex::Mutex;
 use peer_runtime::scope::Scope;
 
 use super::{RunningAttempt, UnitKind};
+use crate::run_watcher;
 
 static RUNNING_UNITS: Mutex<Vec<RunningUnit>> = Mutex::new(Vec::new());
 
@@ -24,6 +25,7 @@ pub(crate) struct RunningUnitGuard(String);
 
 /// Registers a test or a hook by its path.
 pub(crate) fn register(name: &str) -> RunningUnitGuard {
+    run_watcher::record_start(name);
     RUNNING_UNITS.lock().push(RunningUnit {
         name: name.to_owned(),
         latest_attempt: None,
@@ -72,6 +74,8 @@ pub(crate) fn attempts() -> Vec<Arc<RunningAttempt>> {
 
 impl Drop for RunningUnitGuard {
     fn drop(&mut self) {
+        run_watcher::record_end(&self.0);
+
         let mut units = RUNNING_UNITS.lock();
         if let Some(index) = units.iter().position(|unit| unit.name == self.0) {
             let ended_unit = units.remove(index);

@@ -8,19 +8,23 @@
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-use peer_report::bundle_texts::{self, RunFacts};
+use peer_report::bundle_texts;
 use peer_report::facts::files::CoreFile;
+use peer_report::facts::run::RunFacts;
 use peer_report::problem::Problem;
 use peer_report::render::result::RenderedReport;
 use peer_report::report::Report;
 use peer_report::shrunk_schedule::{REGRESSION_FILE, SHRUNK_FILE};
 use peer_report::verdict::TestVerdict;
 use peer_runtime::scope::OutputCollection;
+use peer_runtime::util::cargo;
 
 use super::{index_entry, stderr};
 use crate::bundle::{self, Bundle, BundleWriteError, core_files, source_excerpts};
+use crate::context::nextest_attempt::NextestAttempt;
 use crate::event::{RunNote, RunningAttempt, running};
 use crate::outcome::{AttemptOutcome, FinishedUnit, PeerSnapshots, ReportSubject};
+use crate::run_watcher::{self, RowKind};
 
 /// What follows the attempt that gets a bundle. This decides the name of the bundle.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -159,6 +163,13 @@ fn write_and_index(finished: &mut FinishedUnit, kind: AttemptKind) -> Vec<String
     problems.extend(index_entry::add_to_index(&RenderedReport::full(
         &finished.report,
     )));
+
+    let row = match kind {
+        AttemptKind::Retried => RowKind::Retried,
+        _ if finished.report.verdict.fails() => RowKind::Failed,
+        _ => RowKind::NotFailed,
+    };
+    run_watcher::record_row(&finished.report.name, row);
     problems
 }
 
@@ -301,7 +312,9 @@ fn render_texts(report: &Report, kind: AttemptKind) -> Vec<(String, String)> {
     let run = RunFacts {
         executable: bundle::executable_name(),
         is_retried: kind == AttemptKind::Retried,
-        nextest_attempt: index_entry::nextest_attempt().map(|attempt| attempt.number),
+        nextest_attempt: NextestAttempt::current().map(|attempt| attempt.number),
+        revision: bundle::revision::current(),
+        toolchain: cargo::COMPILER_VERSION,
     };
     bundle_texts::render_files(report, &run)
 }

@@ -3,39 +3,26 @@
 //! The index has a row for each result. That of a failure links to the *page* of its *bundle*,
 //! which is a directory of evidence.
 
+use std::time::SystemTime;
+
 use peer_base::text::truncate;
-use peer_base::util::setting;
 use peer_report::json::result_json;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::{RenderedReport, describe_round, skip_reason};
 use peer_report::report::Report;
 
-use crate::bundle::{github_summary, run_index};
+use crate::bundle::{self, github_summary, run_index};
+use crate::context::nextest_attempt::NextestAttempt;
 
 /// The maximum length of a headline in a list of failed tests, in bytes.
 const MAX_HEADLINE_BYTES: usize = 1_500;
-
-/// Which of nextest's attempts of a test this process is.
-pub(super) struct NextestAttempt {
-    /// The first attempt has the number 1.
-    pub(super) number: usize,
-    total: usize,
-}
-
-/// Returns `None` unless nextest is configured to retry.
-pub(super) fn nextest_attempt() -> Option<NextestAttempt> {
-    let read_number = |name| setting::read_text(name)?.parse().ok();
-    let number = read_number("NEXTEST_ATTEMPT")?;
-    let total = read_number("NEXTEST_TOTAL_ATTEMPTS")?;
-    (total > 1).then_some(NextestAttempt { number, total })
-}
 
 /// Adds the result to the run's index and to the GitHub job summary. Returns a message for each
 /// write error.
 pub(super) fn add_to_index(result: &RenderedReport<'_>) -> Vec<String> {
     let report = result.report;
     let is_retry =
-        report.attempt > 1 || nextest_attempt().is_some_and(|attempt| attempt.number > 1);
+        report.attempt > 1 || NextestAttempt::current().is_some_and(NextestAttempt::is_retry);
     let verdict_name = result_json::verdict_name(&report.verdict);
     // Nextest retries in a new process, whose own verdict is an ordinary pass.
     let verdict = if is_retry && report.verdict.is_ok() {
@@ -54,10 +41,12 @@ pub(super) fn add_to_index(result: &RenderedReport<'_>) -> Vec<String> {
 
     append(&run_index::IndexEntry {
         name: &report.name,
+        executable: &bundle::executable_name(),
         verdict,
         attempt: describe_attempt(report),
         is_retry,
         took: result.last_attempt.took,
+        ended: SystemTime::now(),
         headline: &Palette::Plain.sanitize(&headline),
         first_facts: &Palette::Plain.sanitize(&first_facts),
         cause_key: &Palette::Plain.sanitize(truncate::prefix(&cause_key, MAX_HEADLINE_BYTES)),
@@ -91,9 +80,7 @@ fn describe_attempt(report: &Report) -> String {
         let total = declaration.retries as usize + 1;
         parts.push(format!("attempt {} of {total}", report.attempt));
     }
-    if let Some(NextestAttempt { number, total }) = nextest_attempt() {
-        parts.push(format!("nextest attempt {number} of {total}"));
-    }
+    parts.extend(NextestAttempt::current().map(|attempt| attempt.to_string()));
     parts.join(", ")
 }
 

@@ -147,6 +147,7 @@ impl PlainTestReport {
         if crate::bundle::is_enabled() {
             let problems = super::index_entry::add_to_index(&result);
             stderr::print_problems(&problems);
+            crate::run_watcher::record_row(&self.report.name, crate::run_watcher::RowKind::Failed);
         }
 
         if runner::is_nextest()

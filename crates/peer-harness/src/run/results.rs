@@ -12,6 +12,7 @@ use super::options::RunOptions;
 use crate::declare::Test;
 use crate::event::{EventSink, RunEvent, RunSummary, UnitKind, running};
 use crate::outcome::{AttemptOutcome, FinishedUnit, PeerSnapshots, ReportSubject};
+use crate::run_watcher;
 
 pub(crate) struct ResultRecorder<'a> {
     sink: &'a EventSink,
@@ -154,6 +155,10 @@ impl<'a> ResultRecorder<'a> {
             && let Some(last) = report.attempts.last_mut()
         {
             last.output.clear();
+        }
+
+        if report.verdict.fails() {
+            run_watcher::record_failure(&report.name);
         }
 
         let kind = UnitKind::from_report(report);

@@ -14,8 +14,8 @@ use super::timeline::FORMAT_VERSION;
 use crate::cause::first_cause::{CauseClass, Finding};
 use crate::cause::node_facts::LogMessage;
 use crate::cause::ranking::Diagnosis;
-use crate::facts::description::PeerDescription;
 use crate::facts::files::{CoreFile, FileEntry, SourceExcerpt};
+use crate::facts::run::RunFacts;
 use crate::foreign::log_groups::LineClass;
 use crate::json::object::JsonObject;
 use crate::json::result_json::{self, path_text};
@@ -25,14 +25,6 @@ use crate::render::findings;
 use crate::render::result::{EarlierAttempt, RenderedReport};
 use crate::render::short_names::without_host;
 use crate::report::Attempt;
-
-/// What a summary says about the run of its attempt.
-pub struct RunFacts {
-    pub executable: String,
-    /// Whether the test gets another attempt.
-    pub is_retried: bool,
-    pub nextest_attempt: Option<usize>,
-}
 
 /// Renders the file. `line_classes` has an entry for each line of the attempt's output.
 /// `text_files` names the bundle's `.txt` files.
@@ -46,6 +38,7 @@ pub(super) fn render_summary(
     let attempt = result.last_attempt;
     let details = &result.details;
     let facts = &attempt.bundle;
+    let revision = run.revision.as_ref();
 
     let started = facts.started.unwrap_or(SystemTime::UNIX_EPOCH);
     let started = humantime::format_rfc3339_millis(started).to_string();
@@ -69,6 +62,12 @@ pub(super) fn render_summary(
         .with("version", FORMAT_VERSION)
         .with("name", report.name.as_str())
         .with("executable", run.executable.as_str())
+        .with_some("commit", revision.map(|revision| revision.commit.as_str()))
+        .with_some(
+            "uncommitted_changes",
+            revision.and_then(|revision| revision.has_changes),
+        )
+        .with_some("toolchain", run.toolchain)
         .with("verdict", result_json::verdict_name(&report.verdict))
         .with("started", started)
         .with("exec_time", attempt.took.as_secs_f64())
@@ -115,7 +114,7 @@ fn nodes_json<'a>(result: &RenderedReport<'a>, line_classes: &[LineClass]) -> Ve
             .with("command_line", node.command_line.as_str())
             .with_some("crash", node.crash.as_deref().map(sanitized))
             .with_nonempty("crash_details", sanitized(&node.crash_details));
-        object = add_stacks(object, find_stacks(node, attempt));
+        object = add_stacks(object, attempt.stacks_of(node));
 
         let messages = LogMessage::find_all(&attempt.output, line_classes, |line| {
             line.node == without_host(&node.node) && line.at <= attempt.bundle.snapshot_at
@@ -127,16 +126,6 @@ fn nodes_json<'a>(result: &RenderedReport<'a>, line_classes: &[LineClass]) -> Ve
         objects.push(object);
     }
     objects
-}
-
-/// Returns the stacks of a node that still runs, or that was sampled because its stop hung.
-fn find_stacks<'a>(node: &PeerDescription, attempt: &'a Attempt) -> Option<&'a NodeStacks> {
-    if !node.is_running && !node.has_hung {
-        return None;
-    }
-    let name = without_host(&node.node);
-    let all_stacks = &attempt.bundle.stacks;
-    all_stacks.iter().find(|stacks| stacks.node == name)
 }
 
 /// Adds a node's stacks and the notes about them to its JSON object. Both lists are always written.

@@ -3,7 +3,7 @@
 
 use std::fmt::Write;
 
-use super::html::{FILE_NAME, STYLE, escape_html};
+use super::html::{FILE_NAME, STYLE, STYLESHEET_FILE, escape_html};
 use crate::campaign::{
     Campaign, CampaignFinding, CampaignState, FaultCoverage, Occurrences, format_whole_seconds,
 };
@@ -26,6 +26,7 @@ pub fn render_campaign_page(campaign: &Campaign) -> String {
     format!(
         include_str!("campaign.html"),
         test = escape_html(&campaign.test),
+        stylesheet = STYLESHEET_FILE,
         style = STYLE,
         class = class,
         brief = campaign.format_counts(),
@@ -75,7 +76,7 @@ fn render_finding(finding: &CampaignFinding) -> String {
     let shrunk = render_shrunk_schedule(finding);
     format!(
         "<div class=\"card blamed finding\"><pre class=\"failed\">{headline}</pre>\
-         <p class=\"row\"><span>{failures}, first in {run} after {after}</span>\
+         <p class=\"row\"><span>{failures}, first in {run} after {after}</span> \
          {report_link}{shrunk}</div>\n"
     )
 }
@@ -83,7 +84,7 @@ fn render_finding(finding: &CampaignFinding) -> String {
 fn render_shrunk_schedule(finding: &CampaignFinding) -> String {
     match finding.final_shrunk_schedule() {
         Some(shrunk) => format!(
-            "<p class=\"row\"><span>{}</span>{}{}<pre>{}</pre>",
+            "<p class=\"row\"><span>{}</span> {} {}<pre>{}</pre>",
             shrunk.summary(),
             link_into_bundle(finding, SHRUNK_FILE, SHRUNK_FILE),
             link_into_bundle(finding, REGRESSION_FILE, REGRESSION_FILE),

@@ -40,8 +40,9 @@ function showDirectory(parent, files) {
   }
 }
 
-for (const file of [...data.reports, ...data.attachments, "summary.json", "timeline.jsonl"]) link(find("#files p"), file, file);
-showDirectory(find("#files"), [...data.files].sort((a, b) => Number(!a.path) - Number(!b.path)).map(file => {
+// The static list has no directories.
+find("#node-files").replaceChildren();
+showDirectory(find("#node-files"), [...data.files].sort((a, b) => Number(!a.path) - Number(!b.path)).map(file => {
   const isInside = file.source.startsWith(`${data.directory}/`);
   return { ...file, parts: (isInside ? file.source.slice(data.directory.length + 1) : file.source).split("/") };
 }));

@@ -39,6 +39,7 @@ for (const group of groups.values()) {
     });
   }
 }
+document.getElementById("totals").replaceChildren();
 for (const result of ORDER) {
   const count = tests.filter(test => test.result === result).length;
   const badge = document.getElementById("totals").appendChild(document.createElement("span"));
@@ -46,10 +47,12 @@ for (const result of ORDER) {
   badge.className = `badge ${count ? result : "dim"}`;
 }
 const time = document.querySelector("time");
-const took = (Date.parse(rows.at(-1).dataset.ended) - Date.parse(time.dateTime)) / 1000;
+const ended = rows.reduce((last, row) => Math.max(last, Date.parse(row.dataset.ended)), 0);
+const took = (ended - Date.parse(time.dateTime)) / 1000;
 time.textContent = time.dateTime.replace("T", " ").replace("Z", " UTC");
 time.after(` · ${tests.length} ${tests.length === 1 ? "test" : "tests"} · last result after ${Math.round(took)} s`);
 const search = document.querySelector("input");
+search.hidden = false;
 search.oninput = () => {
   for (const test of tests) {
     const matches = test.rows.some(row => row.textContent.toLowerCase().includes(search.value.toLowerCase()));

@@ -1,4 +1,4 @@
-// Shows summary.json. Data enters the page only as text.
+// Adds links, colors and the order of the timeline to the static parts of the page. Data enters the page only as text.
 const find = selector => document.querySelector(selector);
 const data = JSON.parse(find("#data").textContent);
 const events = find("#timeline").textContent.split("\n").filter(Boolean).map(line => JSON.parse(line));
@@ -54,88 +54,28 @@ function withSources(parent, text) {
   }
 }
 
-const cause = data.first_cause;
-const isProved = (cause?.class ?? "proof") === "proof";
-/** The nodes and locations of the cause, the most important first. */
-const sites = cause?.sites ?? (cause ? [{ node: cause.node, location: cause.location }] : []);
-/** The most source cards of the cause. */
-const SITES_SHOWN = 4;
-
-function showSourceCards() {
-  const title = isProved ? "First cause" : cause.class === "path" ? "Where the request waited" : "Cause unknown";
-  // One card for each location, which names all nodes that are there.
-  const located = [...new Set(sites.map(site => site.location))].filter(location => sources.has(location));
-  const cards = new Map(located.slice(0, SITES_SHOWN).map(location => {
-    const nodes = sites.filter(site => site.location === location && site.node).map(site => short(local(site.node)));
-    return [location, nodes.length ? `${title}: ${[...new Set(nodes)].join(", ")}` : title];
-  }));
-  // The error of the test may name a location in a node.
-  const quoted = data.headline.split(LOCATION).find(part => sources.has(part) && part !== data.location);
-  if (!cause && quoted) cards.set(quoted, "Source");
-  if (sources.has(data.location) && !cards.has(data.location)) cards.set(data.location, "Failure");
-  // Without a proof, the failure leads.
-  const leads = location => Number(!isProved && location === data.location);
-  const ordered = [...cards].sort(([one], [other]) => leads(other) - leads(one));
-  for (const [location, title] of ordered) showSource(add(find("#sources"), "div", "", "card"), title, sources.get(location));
-}
-
-function showCause() {
-  find("#verdict").textContent = data.verdict.replace("_", " ");
-  find("#facts").textContent = [
-    data.executable,
-    `${data.started.slice(0, 19).replace("T", " ")} UTC`,
-    `after ${seconds(data.failed_at)}`,
-    (data.attempt > 1 || data.retried) && `attempt ${data.attempt}`,
-    data.nextest_attempt && `nextest attempt ${data.nextest_attempt}`,
-    data.rounds > 1 && `round ${data.round} of ${data.rounds}`,
-  ].filter(Boolean).join(" · ");
-  withSources(find("#cause"), data.cause);
-  find("#rerun").hidden = !data.rerun;
-  find("#rerun code").textContent = data.rerun ?? "";
-  find("#rerun span").textContent = data.rerun_note ?? "";
-  withSources(find("#comments"), [...data.barriers.map(at => `at barrier ${at}`), ...data.comments].join("\n"));
-  data.earlier.forEach(({ bundle, headline }, at) => {
-    const row = add(find("#earlier"), "pre"), title = `attempt ${at + 1}`;
-    bundle ? link(row, title, `${bundle}/index.html`) : row.append(title);
-    row.append(`: ${headline}`);
-  });
-}
-
-function showStack(parent, { kind, count, evidence, frames }) {
-  const stack = add(parent, "div", `${counted(count, kind)} `, "stack");
-  add(stack, "span", evidence.join(", "), "suspect");
-  if (!frames.length) add(stack, "span", "outside your code", "dim");
-  for (const frame of frames) withSources(add(stack, "pre"), `${frame.function}  ${frame.location ?? ""}`);
-}
 function folded(parent, title) {
   const details = add(parent, "details");
   add(details, "summary", title, "dim");
   return details;
 }
-function showNode(node) {
-  const name = local(node.name), isOfCause = sites.some(site => site.node && local(site.node) === name);
-  const isBlamed = isProved && (node.crash || isOfCause || name === cause?.node);
-  const card = add(find("#nodes .cards"), "div", "", isBlamed ? "card blamed" : "card"), head = add(card, "div", "", "row");
-  add(head, "h3", short(name)).style.color = color(name);
-  add(head, "span", node.state, node.crash ? "crash" : "");
-  add(head, "small", node.name);
-  const doing = [node.crash, ...(node.barriers ?? []).map(at => `at barrier ${at}`), ...(node.calls ?? []).map(call => `in call ${call}`)];
-  withSources(add(card, "pre"), doing.filter(Boolean).join("\n"));
-  if (node.crash_details) withSources(add(folded(card, "stack at the crash"), "pre"), node.crash_details);
-  for (const stack of node.stacks.filter(stack => stack.evidence.length)) showStack(card, stack);
-  for (const kind of ["thread", "task"]) {
-    const idle = node.stacks.filter(stack => stack.kind === kind && !stack.evidence.length);
-    if (!idle.length) continue;
-    const noun = node.not_rust ? kind : `idle ${kind}`;
-    const details = folded(card, counted(idle.reduce((sum, stack) => sum + stack.count, 0), noun));
-    for (const stack of idle) showStack(details, stack);
-  }
-  add(card, "pre", node.notes.join("\n"), "dim");
-  for (const core of data.cores.filter(core => core.node === name)) add(card, "pre", `core file: ${core.command ?? core.note}`, "dim");
-  add(folded(card, "command line and options"), "pre", `${node.command_line}\n${node.options}`);
-}
 
-showCause();
-showSourceCards();
-for (const name of names) data.nodes.filter(node => local(node.name) === name).forEach(showNode);
-find("#nodes").hidden = !data.nodes.length;
+find("#without-scripts").remove();
+find("#with-scripts").hidden = false;
+for (const element of document.querySelectorAll("#cause, #comments, .located")) {
+  const text = element.textContent;
+  element.replaceChildren();
+  withSources(element, text);
+}
+for (const location of document.querySelectorAll("#sources h3 code")) location.textContent = withShortPaths(location.textContent);
+
+const cards = /** @type {HTMLElement[]} */ ([...document.querySelectorAll("[data-node]")]);
+for (const name of names) {
+  for (const card of cards.filter(card => card.dataset.node === name)) {
+    const heading = card.querySelector("h3");
+    heading.textContent = short(name);
+    heading.style.color = color(name);
+    for (const core of data.cores.filter(core => core.node === name)) add(card, "pre", `core file: ${core.command ?? core.note}`, "dim");
+    card.parentNode.append(card);
+  }
+}

@@ -2,7 +2,7 @@ use peer_base::diag::history_evidence::{OperationSpan, OperationSpanKind};
 use peer_base::diag::node_id::NodeId;
 
 use super::*;
-use crate::bundle_texts::{self, RunFacts};
+use crate::bundle_texts;
 use crate::cause::evidence::{Panic, PanicRole, Symptom};
 use crate::cause::first_cause::CauseClass;
 use crate::cause::node_facts::FailureContext;
@@ -10,6 +10,8 @@ use crate::cause::samples;
 use crate::facts::line::LineKind;
 use crate::facts::node_status::NodeStatus;
 use crate::facts::place::Place;
+use crate::facts::revision::Revision;
+use crate::facts::run::RunFacts;
 use crate::json::result_json;
 use crate::render::palette::Palette;
 use crate::render::result::RenderedReport;
@@ -82,8 +84,7 @@ fn every_format_is_made_from_the_report_alone() {
     assert!(result_json::result_json(&result).to_line().contains(cause));
     let run = RunFacts {
         executable: "it".to_owned(),
-        is_retried: false,
-        nextest_attempt: None,
+        ..RunFacts::default()
     };
     let texts = bundle_texts::render_files(&report, &run);
     let names: Vec<_> = texts
@@ -100,6 +101,59 @@ fn every_format_is_made_from_the_report_alone() {
         texts[2].1.lines().map(kind).collect::<Vec<_>>(),
         ["panic", "output", "failure"]
     );
+}
+
+/// Returns the page of a bundle without the elements that only its script reads or runs.
+fn page_without_scripts(report: &Report, run: &RunFacts) -> String {
+    let (_, page) = bundle_texts::render_files(report, run).pop().unwrap();
+    assert_eq!(page.matches("</script>").count(), 3);
+    page.split_once("<script").unwrap().0.to_owned()
+}
+
+#[test]
+fn a_page_has_the_cause_the_source_and_the_links_as_plain_html() {
+    let markup = "</script><i>{script}";
+    let mut report = failed();
+    report.name = markup.to_owned();
+    report.rerun = Some(markup.to_owned());
+    let attempt = &mut report.attempts[0];
+    attempt.comments.push(markup.to_owned());
+    attempt.bundle.attachments.push("a:b #\"<i>".to_owned());
+    attempt.bundle.sources.push(SourceExcerpt {
+        location: location(7),
+        first_line: 6,
+        text: format!("before\nbug({markup})\nconnect(postgres://me:hunter2x@db)"),
+    });
+
+    let page = page_without_scripts(&report, &RunFacts::default());
+    assert!(page.contains("panicked at src/kv.rs:7:5: no leader"));
+    assert!(page.contains("7    </span>bug(&lt;/script>&lt;i>{script})</mark>"));
+    assert!(page.contains("href=\"a%3Ab%20%23%22%3Ci%3E\""));
+    assert!(
+        !page.contains("<i>") && !page.contains("hunter2x"),
+        "{page}"
+    );
+}
+
+#[test]
+fn the_texts_of_a_bundle_name_the_commit_and_the_toolchain() {
+    let run = RunFacts {
+        revision: Some(Revision {
+            commit: "0a1b2c".to_owned(),
+            has_changes: Some(true),
+        }),
+        toolchain: Some("rustc 1.100.0"),
+        ..RunFacts::default()
+    };
+    let texts = bundle_texts::render_files(&failed(), &run);
+    for text in [&texts[0].1, &page_without_scripts(&failed(), &run)] {
+        assert!(text.contains("0a1b2c with uncommitted changes") && text.contains("rustc 1.100.0"));
+    }
+
+    let summary: serde_json::Value = serde_json::from_str(&texts[1].1).unwrap();
+    assert_eq!(summary["commit"], "0a1b2c");
+    assert_eq!(summary["uncommitted_changes"], true);
+    assert_eq!(summary["toolchain"], "rustc 1.100.0");
 }
 
 #[test]

@@ -1,0 +1,165 @@
+//! Connects a test process to the watcher of its run, and starts the watcher if there is none.
+
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use peer_base::text::secrets;
+use peer_base::util::name;
+use peer_node::api::codec;
+use peer_runtime::os::{self, loader, processes};
+use peer_runtime::process::run_identity::RunIdentity;
+use peer_runtime::resources::user_dir;
+use peer_runtime::util::locked_file::LockedFile;
+use rustix::fs::{FlockOperation, flock};
+
+use super::listing::UnfinishedTests;
+use crate::bundle::{github_summary, run_directory};
+
+/// The argument that makes a test executable a watcher. The pid of the runner and the name of the
+/// run follow it.
+pub(super) const WATCHER_FLAG: &str = "--peer-run-watcher";
+/// The beginning of the socket's name.
+const PREFIX: &str = "watcher-";
+
+/// Returns a connection to the watcher. It does not wait for the start of a new one, because the
+/// socket keeps the messages until then.
+pub(super) fn connect_or_start() -> io::Result<UnixStream> {
+    let run = RunIdentity {
+        leader_pid: run_directory::runner_pid(),
+        id: run_directory::NAME.clone(),
+    };
+    // A watcher serves only the processes that agree with it on the messages and the files.
+    let key = (
+        env!("CARGO_PKG_VERSION"),
+        run_directory::parent(),
+        github_summary::path(),
+    );
+    let directory = user_dir::path_for_sockets();
+    user_dir::create_or_open(&directory)?;
+    let socket = directory.join(run.file_name(PREFIX, key));
+    if let Ok(watcher) = UnixStream::connect(&socket) {
+        return Ok(watcher);
+    }
+
+    let lock = lock(&directory)?;
+    if let Ok(watcher) = UnixStream::connect(&socket) {
+        return Ok(watcher);
+    }
+    remove_if_unused(&socket);
+    let listener = UnixListener::bind(&socket)?;
+    drop(lock);
+
+    spawn(&run, listener)?;
+    UnixStream::connect(&socket)
+}
+
+/// Keeps other processes from binding a socket in `directory`, and from taking one that does not
+/// listen yet for that of a killed watcher.
+fn lock(directory: &Path) -> io::Result<LockedFile> {
+    let file = File::open(directory)?;
+    rustix::io::retry_on_intr(|| flock(&file, FlockOperation::LockExclusive))?;
+    Ok(LockedFile { file })
+}
+
+/// Removes the sockets that the killed watchers of earlier runs have left.
+pub(super) fn remove_stale(directory: &Path) {
+    for socket in RunIdentity::stale_files(directory, PREFIX) {
+        remove_if_unused(&socket);
+    }
+}
+
+/// Proof of ownership: the file is in this user's private directory, has the full name of a
+/// watcher's socket, and is a socket without a listener.
+fn remove_if_unused(socket: &Path) {
+    let is_refused = UnixStream::connect(socket)
+        .is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused);
+    // Linux also refuses a connection to a regular file.
+    if is_refused && !socket.is_file() {
+        // Another run may be removing the same file.
+        let _ = fs::remove_file(socket);
+    }
+}
+
+/// Runs this executable as the watcher, with `listener` as its standard input.
+fn spawn(run: &RunIdentity, listener: UnixListener) -> io::Result<()> {
+    // The watcher keeps the runner's output open. So a CI system that reads that output to its end
+    // waits for the rows of the last test.
+    let stderr = if run.outlives_this_process() {
+        os::open_stderr_of(run.leader_pid).map_or_else(Stdio::null, Stdio::from)
+    } else {
+        io::stderr().as_fd().try_clone_to_owned()?.into()
+    };
+
+    Command::new(processes::own_executable())
+        .arg0(name::own_executable_path())
+        .args([WATCHER_FLAG, &run.leader_pid.to_string(), &run.id])
+        // Nextest and Ctrl-C signal the process group of the test.
+        .process_group(0)
+        .envs(loader::library_path_variable())
+        .stdin(OwnedFd::from(listener))
+        .stdout(Stdio::null())
+        .stderr(stderr)
+        .spawn()?;
+    Ok(())
+}
+
+/// Sends a little-endian `u64` with the length of the message, and then its postcard encoding.
+pub(super) fn send(mut watcher: &UnixStream, unfinished: &UnfinishedTests) -> io::Result<()> {
+    // The watcher does not know the secrets of this process.
+    let mut masked = unfinished.clone();
+    for test in &mut masked.tests {
+        test.name = secrets::mask(&test.name).into_owned();
+    }
+
+    let bytes = codec::to_postcard_vec(&masked);
+    let length = (bytes.len() as u64).to_le_bytes();
+    watcher.write_all(&[length.as_slice(), &bytes].concat())
+}
+
+/// Returns the next message, or `None` if the test process has ended.
+pub(super) fn receive(mut process: &UnixStream) -> Option<UnfinishedTests> {
+    let mut length = [0; size_of::<u64>()];
+    process.read_exact(&mut length).ok()?;
+
+    let mut bytes = Vec::new();
+    let mut message = process.take(u64::from_le_bytes(length));
+    message.read_to_end(&mut bytes).ok()?;
+    codec::from_postcard(&bytes).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use peer_base::text::unique_name::random_name;
+
+    use super::*;
+
+    #[test]
+    fn a_socket_with_a_listener_and_a_regular_file_stay() {
+        // The path of a socket must be short, so `TMPDIR` is not used.
+        let directory = Path::new("/tmp").join(random_name("peer-watchers"));
+        fs::create_dir(&directory).unwrap();
+        let [unused, used, file] = ["unused", "used", "file"].map(|name| directory.join(name));
+        // A socket that never listens cannot be kept open by a concurrent fork.
+        let socket = rustix::net::socket(
+            rustix::net::AddressFamily::UNIX,
+            rustix::net::SocketType::STREAM,
+            None,
+        );
+        let address = rustix::net::SocketAddrUnix::new(&unused).unwrap();
+        rustix::net::bind(socket.unwrap(), &address).unwrap();
+        let _listener = UnixListener::bind(&used).unwrap();
+        fs::write(&file, "mine").unwrap();
+
+        let paths = [unused, used, file];
+        for path in &paths {
+            remove_if_unused(path);
+        }
+        assert_eq!(paths.map(|path| path.exists()), [false, true, true]);
+        fs::remove_dir_all(directory).unwrap();
+    }
+}
