@@ -407,8 +407,7 @@ fn a_bundle_counts_all_lines_that_it_leaves_out() {
         &report,
         &RunFacts {
             executable: "it".to_owned(),
-            is_retried: false,
-            nextest_attempt: None,
+            ..RunFacts::default()
         },
     );
     for file in ["report.txt", "timeline.jsonl"] {
