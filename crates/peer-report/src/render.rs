@@ -5,6 +5,7 @@
 //! terminal, and leaves out what the bundle has. `shortened` lists the differences.
 
 pub(crate) mod cause;
+pub mod crashes;
 pub mod details;
 mod digest;
 mod facts;

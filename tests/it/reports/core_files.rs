@@ -217,6 +217,8 @@ fn a_crash_has_its_evidence_whenever_it_happens() {
         };
         says(bundle.dump(0), &["SIGABRT", "bugs::abort\n"]);
         assert_eq!(crash["core"], "cores/1/core", "{subject}");
+        let page = text(bundle.path.join("index.html"));
+        says(page, &[r#"href="cores/1/core""#, r#"href="crash_dump.1."#]);
         for file in ["core", "executable", "lib/libc.so.6", "open.gdb"] {
             assert!(
                 bundle.path.join("cores/1").join(file).is_file(),

@@ -15,10 +15,10 @@ use std::time::SystemTime;
 
 use object::elf;
 use peer_inspect::{Binary, CoreDump};
-use peer_report::bundle_texts::crashes::{self, SCRIPT_FILE};
 use peer_report::facts::crash::{
     CORE_FILE, Core, Crash, EXECUTABLE_FILE, FramePosition, LIBRARY_FOLDER, StoredCore, StoredFile,
 };
+use peer_report::render::crashes::{self, SCRIPT_FILE};
 use peer_runtime::process::core_settings::{self, CORES_VARIABLE};
 use peer_runtime::state::crash_log::CoreEvidence;
 use peer_runtime::util::files::is_at;

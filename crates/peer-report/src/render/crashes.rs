@@ -5,10 +5,10 @@ use std::fmt::Write;
 
 use peer_base::util::name;
 
+use super::short_names::without_host;
 use crate::facts::crash::{CORE_FILE, Core, Crash, EXECUTABLE_FILE, LIBRARY_FOLDER, StoredCore};
 use crate::facts::line::Line;
 use crate::phrases::{format_seconds, join_with_and};
-use crate::render::short_names::without_host;
 
 /// The name of gdb's script in the folder of a core file.
 pub const SCRIPT_FILE: &str = "open.gdb";
@@ -141,7 +141,7 @@ impl ListedCrash<'_> {
     }
 
     /// Returns the crash dump. `output` is that of all peers of the attempt.
-    pub(super) fn render_dump(&self, output: &[Line]) -> String {
+    pub(crate) fn render_dump(&self, output: &[Line]) -> String {
         let Crash { node, lifetime, .. } = self.crash;
         let name = self.node_name();
 
@@ -190,9 +190,7 @@ impl ListedCrash<'_> {
             // The program counter of a caller is one byte behind its call.
             script += &format!(
                 "# Select the frame of the crash in your own code.\n\
-                 set language c\n\
                  while $pc != {:#x} && $pc != {:#x}\n  up-silently\nend\n\
-                 set language auto\n\
                  up {}\n",
                 frame.address,
                 frame.address.wrapping_add(1),
