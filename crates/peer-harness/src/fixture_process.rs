@@ -37,7 +37,7 @@ use crate::context::settings::RunSettings;
 
 /// Never returns if the arguments make this process a fixture process. Runs before `main`.
 pub(crate) fn serve_if_asked(start: &os::BeforeMain, args: &[OsString]) {
-    let [_, flag, subject, run_pid, run_id, whole_pid, whole_id] = args else {
+    let [_, flag, subject, run_pid, run_id, whole_pid, whole_id, ..] = args else {
         return;
     };
     if flag != wire::FIXTURE_PROCESS_FLAG {
@@ -57,6 +57,12 @@ pub(crate) fn serve_if_asked(start: &os::BeforeMain, args: &[OsString]) {
 
     runner::become_fixture_process();
     RunIdentity::inherit(run, whole_invocation);
+    #[cfg(feature = "harness")]
+    if let [.., runner_pid, directory_name] = args
+        && let Some(run) = parse_run_identity(runner_pid, directory_name)
+    {
+        crate::bundle::run_directory::join_run(run.leader_pid, run.id);
+    }
     panic::record_panics(PanicOutput::Capture(scope::capture_panic));
     // When code fails, first catch up with the output and the exits of its peers.
     failure::set_observer(used_fixtures::settle_test);

@@ -17,6 +17,7 @@ mod socket;
 use std::cell::Cell;
 use std::os::unix::net::UnixStream;
 use std::sync::LazyLock;
+use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
@@ -29,6 +30,9 @@ pub(crate) use self::process::serve_if_asked;
 use crate::bundle::{self, github_summary, run_directory};
 use crate::context::runner;
 use crate::context::selection::TestFilter;
+
+/// How long a test waits for a watcher that does not read its messages.
+const SEND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pid of the process that has begun the first test. A forked child has another one.
 static OWNER_PID: LazyLock<u32> = LazyLock::new(std::process::id);
@@ -56,6 +60,7 @@ struct WatchedProcess {
     tests: OpenTests,
     /// `None` if the run has no watcher.
     watcher: Option<UnixStream>,
+    has_send_failed: bool,
     /// What the watcher would list now.
     unfinished: UnfinishedTests,
 }
@@ -72,9 +77,15 @@ impl WatchState {
         };
         // Without a watcher, only the runner reports a crash. That is no reason to disturb a test.
         let watcher = is_worth_a_watcher().then(socket::connect_or_start);
+        let watcher = watcher.and_then(Result::ok);
+        if let Some(watcher) = &watcher {
+            // This fails only for a time of zero.
+            let _ = watcher.set_write_timeout(Some(SEND_TIMEOUT));
+        }
         Self::Active(WatchedProcess {
             tests: OpenTests::new(only_test),
-            watcher: watcher.and_then(Result::ok),
+            watcher,
+            has_send_failed: false,
             unfinished: UnfinishedTests::of_this_process(),
         })
     }
@@ -97,9 +108,12 @@ impl WatchedProcess {
         }
 
         self.unfinished.replace(tests);
-        if let Some(watcher) = &self.watcher {
-            // This fails only if the watcher has been killed.
-            let _ = socket::send(watcher, &self.unfinished);
+        // After an error, the watcher has been killed or stopped. The connection stays open, because
+        // its end would mean that the open tests have crashed.
+        if let Some(watcher) = &self.watcher
+            && !self.has_send_failed
+        {
+            self.has_send_failed = socket::send(watcher, &self.unfinished).is_err();
         }
     }
 }

@@ -31,8 +31,8 @@ pub(crate) async fn send_heartbeats(
         }
 
         let has_answered = has_received_data.swap(false, Ordering::Relaxed);
-        // A paused peer cannot answer.
-        if has_answered || peer.pause.is_paused() {
+        // A paused peer cannot answer, and neither can one that waits for its core file.
+        if has_answered || peer.pause.is_paused() || peer.process.is_writing_core() {
             missed = 0;
         } else {
             missed += 1;

@@ -562,10 +562,16 @@ impl PendingCalls {
 
     /// Times out each call at its deadline. If `is_exiting` says that the node's process is exiting
     /// by then, the user's calls wait for [`close`](Self::close) instead, because the exit is the
-    /// reason why they get no reply.
-    pub(crate) async fn expire(&self, is_exiting: impl Fn() -> bool) {
+    /// reason why they get no reply. They also wait for as long as `is_writing_core` says that a
+    /// core file delays the exit.
+    pub(crate) async fn expire(
+        &self,
+        is_exiting: impl Fn() -> bool,
+        is_writing_core: impl Fn() -> bool,
+    ) {
         // Set once the node is exiting. If `close` has not come by then, the calls time out anyway.
         let mut exit_report_deadline = None;
+        let mut was_writing_core = false;
         loop {
             let next_deadline = self.table.lock().next_deadline;
             tokio::select! {
@@ -574,7 +580,11 @@ impl PendingCalls {
             }
 
             let now = timeouts::now();
-            if exit_report_deadline.is_none() && is_exiting() {
+            // The exit needs its full time after the end of the core file, too.
+            let is_writing = is_writing_core();
+            let is_delayed = is_writing || was_writing_core;
+            was_writing_core = is_writing;
+            if is_delayed || (exit_report_deadline.is_none() && is_exiting()) {
                 exit_report_deadline = Some(Deadline::after(EXIT_REPORT_TIMEOUT));
             }
 

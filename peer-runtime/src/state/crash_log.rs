@@ -35,11 +35,18 @@ pub struct CrashRecord {
     pub(crate) exit: Option<Arc<UnexpectedExit>>,
 }
 
+impl CrashRecord {
+    /// Whether this has turned out to be no crash, because the test has read the tool's result.
+    fn is_tool_result(&self) -> bool {
+        self.exit.as_ref().is_some_and(|exit| exit.is_tool_result())
+    }
+}
+
 #[derive(Clone)]
 pub enum CoreEvidence {
     Open {
         dump: Arc<CoreDump>,
-        /// Where the kernel has written the file, if it stays there.
+        /// Where the kernel has written the file. The path may no longer lead to it.
         path: Option<PathBuf>,
     },
     /// A service of the machine has the core file, and this command opens it.
@@ -69,6 +76,9 @@ struct CrashList {
 impl CrashLog {
     pub(crate) fn add(&self, record: CrashRecord) {
         let mut list = self.0.lock();
+        // A test may poll with a tool, whose results must not displace a crash.
+        list.kept.retain(|crash| !crash.record.is_tool_result());
+
         let count = list.counts.entry(record.node.id.name.clone()).or_default();
         *count += 1;
         let number = *count;
@@ -88,14 +98,10 @@ impl CrashLog {
         }
     }
 
-    /// Returns the crashes, oldest first. The exit status of a tool is none if the test has read the
-    /// tool's result by now.
+    /// Returns the crashes, oldest first.
     pub fn crashes(&self) -> Vec<NumberedCrash> {
         let mut crashes = self.0.lock().kept.clone();
-        crashes.retain(|crash| {
-            let exit = crash.record.exit.as_ref();
-            exit.is_none_or(|exit| !exit.is_tool_result())
-        });
+        crashes.retain(|crash| !crash.record.is_tool_result());
         crashes
     }
 }

@@ -10,7 +10,7 @@ use peer::peer_test;
 use serde_json::Value;
 use support::dumps::{below, bundles, dumping, text};
 use support::installed::installed;
-use support::{Folder, Ran, command, fixtures, needs, root, run, says, under_main};
+use support::{Folder, Harness, Ran, command, fixtures, needs, root, run, says, under_main};
 
 use crate::harness::assertions::assert_lacks;
 
@@ -217,6 +217,7 @@ fn a_crash_has_its_evidence_whenever_it_happens() {
         };
         says(bundle.dump(0), &["SIGABRT", "bugs::abort\n"]);
         assert_eq!(crash["core"], "cores/1/core", "{subject}");
+        assert!(bundle.path.join("../../.cores").is_dir(), "{subject}");
         let page = text(bundle.path.join("index.html"));
         says(page, &[r#"href="cores/1/core""#, r#"href="crash_dump.1."#]);
         for file in ["core", "executable", "lib/libc.so.6", "open.gdb"] {
@@ -337,4 +338,36 @@ fn a_passing_test_leaves_no_core() {
 
     assert!(!passing.folder.path("dumps").exists());
     assert_eq!(below(&passing.folder.path("work")), [Path::new(""); 0]);
+}
+
+#[peer_test]
+fn results_of_tools_and_requested_stops_are_no_crashes() {
+    let bundle = Run::new("among_ends_that_are_no_crashes", "abort").failed();
+    assert_eq!(
+        bundle.list("crashes").len(),
+        1,
+        "{:#}",
+        bundle.summary["crashes"]
+    );
+    says(bundle.dump(0), &["bugs::abort\n"]);
+    assert_eq!(bundle.leftovers(), [Path::new(""); 0]);
+}
+
+#[peer_test]
+fn a_limit_on_the_length_of_files_leaves_the_core_out() {
+    let mut limited = Run::new("in_a_server", "abort");
+    let mut prlimit = dumping(command("prlimit"), &limited.folder);
+    let subject = support::test_name(module_path!(), "in_a_server");
+    prlimit
+        .arg("--fsize=150000")
+        .arg(Harness::Main.executable())
+        .args(Harness::Main.arguments(&subject))
+        .current_dir(limited.folder.path("work"))
+        .env("PEER_DUMP_CORES", "1")
+        .env("BUG", "abort")
+        .env("SERVER", fixtures::executable("buggy"));
+    limited.command = prlimit;
+
+    let bundle = limited.failed();
+    says(&bundle.list("cores")[0]["note"], &["ulimit -f"]);
 }

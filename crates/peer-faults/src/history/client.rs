@@ -339,6 +339,12 @@ impl<C: Checker> Invocation<C> {
     }
 }
 
+impl<C: Checker> Drop for Invocation<C> {
+    fn drop(&mut self) {
+        self.client.0.log.lock().record_drop(self.index);
+    }
+}
+
 /// Returns the part of an error that a history records: the beginning of its first line.
 fn shorten_error(error: &str) -> String {
     let first_line = error.lines().next().unwrap_or_default();

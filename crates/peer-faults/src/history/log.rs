@@ -1,6 +1,6 @@
 //! The operations that a history and its clients share.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::mem::{self, Discriminant};
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
@@ -90,6 +90,8 @@ pub(super) struct OperationLog<C: Checker> {
     /// The time of the last event.
     last_timestamp: Duration,
     pub(super) operations: Vec<Op<C>>,
+    /// The beginnings of the operations that their clients have dropped without an outcome.
+    dropped: HashSet<Duration>,
     /// The indexes of the unknown operations whose requests seem to have sent nothing.
     pub(super) seemingly_unsent: Vec<usize>,
     /// How many of the operations have succeeded.
@@ -141,6 +143,7 @@ impl<C: Checker> OperationLog<C> {
             offset: Duration::ZERO,
             last_timestamp: last_end.unwrap_or_default(),
             operations,
+            dropped: HashSet::new(),
             seemingly_unsent: Vec::new(),
             successes: 0,
             last_successes: HashMap::new(),
@@ -216,6 +219,14 @@ impl<C: Checker> OperationLog<C> {
         *last_success = operation.begin.max(*last_success);
         if let Some(warning) = self.warnings.silent.remove(&operation.client) {
             warning.withdraw();
+        }
+    }
+
+    /// Records that the client no longer waits for this operation, unless it has ended.
+    pub(super) fn record_drop(&mut self, index: usize) {
+        let operation = &self.operations[index];
+        if !operation.is_ok() && !operation.is_error() {
+            self.dropped.insert(operation.begin);
         }
     }
 
@@ -346,7 +357,13 @@ impl<C: Checker> OperationLog<C> {
             .operations
             .partition_point(|operation| operation.begin < since);
         let operations = &self.operations[first..];
-        outage::find::<C>(operations, requests, self.created_at, Instant::now())
+        outage::find::<C>(
+            operations,
+            &self.dropped,
+            requests,
+            self.created_at,
+            Instant::now(),
+        )
     }
 
     /// Returns the clients of the running workload that have no successful operation that began

@@ -42,9 +42,11 @@ impl Outage {
     }
 }
 
-/// Returns the outage at the end of `operations`, whose times count from `created_at`.
+/// Returns the outage at the end of `operations`, whose times count from `created_at`. `dropped` has
+/// the beginnings of those that their clients have given up.
 pub(super) fn find<C: Checker>(
     operations: &[Op<C>],
+    dropped: &HashSet<Duration>,
     requests: Requests,
     created_at: Instant,
     now: Instant,
@@ -68,7 +70,9 @@ pub(super) fn find<C: Checker>(
             continue;
         }
 
-        let end = if is_clients_latest && !operation.is_error() {
+        let is_waiting =
+            is_clients_latest && !operation.is_error() && !dropped.contains(&operation.begin);
+        let end = if is_waiting {
             now.saturating_duration_since(created_at)
         } else {
             operation.end
@@ -118,7 +122,7 @@ mod tests {
     fn unusual_since(operations: &[Op<Numbers>], requests: Requests, now_ms: u64) -> Option<u128> {
         let created_at = Instant::now();
         let now = created_at + Duration::from_millis(now_ms);
-        let outage = find::<Numbers>(operations, requests, created_at, now)?;
+        let outage = find::<Numbers>(operations, &HashSet::new(), requests, created_at, now)?;
         outage
             .is_unusual()
             .then(|| (outage.began - created_at).as_millis())
@@ -175,5 +179,22 @@ mod tests {
             succeeded(waiting(0, Read, 20), 21),
         ];
         assert_eq!(unusual_since(&operations, Requests::Changes, 60_000), None);
+    }
+
+    #[test]
+    fn the_last_request_of_a_client_does_not_hang_once_it_is_dropped() {
+        let operations = [
+            succeeded(waiting(0, Write(1), 0), 5),
+            waiting(0, Write(2), 10),
+        ];
+        let created_at = Instant::now();
+        let now = created_at + Duration::from_secs(60);
+        let is_unusual = |dropped: HashSet<Duration>| {
+            find::<Numbers>(&operations, &dropped, Requests::Changes, created_at, now)
+                .is_some_and(|outage| outage.is_unusual())
+        };
+
+        assert!(is_unusual(HashSet::new()));
+        assert!(!is_unusual([operations[1].begin].into()));
     }
 }

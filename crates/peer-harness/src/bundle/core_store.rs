@@ -16,6 +16,7 @@ use peer_runtime::util::files::is_at;
 use peer_runtime::util::locked_file::LockedFile;
 use rustix::fs::{AtFlags, CWD, FlockOperation, SeekFrom, flock};
 use rustix::io::Errno;
+use rustix::process::{Resource, getrlimit};
 
 /// The name of the folder in the directory of the run. It is hidden, so that uploads leave it out.
 const FOLDER: &str = ".cores";
@@ -138,6 +139,15 @@ fn link_unnamed(file: &File, path: &Path) -> rustix::io::Result<()> {
 /// Copies into a new file, which gets the same permissions as the rest of the bundle. The kernel's
 /// core file is readable only by its owner, and `fs::copy` would preserve that.
 fn copy_with_holes(from: &File, to: &Path) -> io::Result<()> {
+    let file_length = from.metadata()?.len();
+    // Beyond that limit, the kernel would kill this process with SIGXFSZ.
+    if getrlimit(Resource::Fsize)
+        .current
+        .is_some_and(|limit| file_length > limit)
+    {
+        return Err(io::Error::other("a file is longer than `ulimit -f` allows"));
+    }
+
     let to = File::create(to)?;
     let mut buffer = vec![0; BUFFER_BYTES];
 
@@ -146,7 +156,7 @@ fn copy_with_holes(from: &File, to: &Path) -> io::Result<()> {
         position = match rustix::fs::seek(from, SeekFrom::Data(position)) {
             Ok(data_start) => data_start,
             // Only a hole is left.
-            Err(Errno::NXIO) => return to.set_len(from.metadata()?.len()),
+            Err(Errno::NXIO) => return to.set_len(file_length),
             Err(error) => return Err(error.into()),
         };
 

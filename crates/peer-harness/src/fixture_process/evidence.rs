@@ -103,7 +103,8 @@ pub(super) fn diagnose(
     let test_failed_at = now.checked_sub(time_since_failure);
     let failed_at = last_exit_at.max(test_failed_at).unwrap_or(now);
 
-    let peers = PeerSnapshots::capture_for_result(scope, Some(&problem));
+    let mut peers = PeerSnapshots::capture_for_result(scope, Some(&problem));
+    peers.asking_test_began_at = Some(to_instant(scope, began));
     let mut outcome = AttemptOutcome::new(Some(problem), test_duration, peers);
     outcome.attempt.output = scope.collect_output(&[], OutputCollection::Interim);
     outcome.attempt.directory = scope.directory();

@@ -26,7 +26,14 @@ impl PendingCrashes {
             return Self::default();
         };
 
-        let mut crashes = log.crashes();
+        let mut crashes = match peers.asking_test_began_at {
+            Some(began_at) => peers
+                .own
+                .iter()
+                .flat_map(|peer| peer.crashes(began_at))
+                .collect(),
+            None => log.crashes(),
+        };
         for peer in peers.of_groups.iter().chain(&peers.shared) {
             crashes.extend(peer.crashes(started_at));
         }

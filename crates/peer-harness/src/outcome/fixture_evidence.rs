@@ -119,14 +119,6 @@ impl FixtureEvidence {
         for line in &mut self.output {
             line.at = to_test_time(line.at);
         }
-
-        // An older crash stays if it has left its peer down.
-        let is_last_process = |crash: &Crash| {
-            let mut nodes = self.nodes.iter();
-            nodes.any(|node| node.process == crash.node.process)
-        };
-        self.crashes
-            .retain(|crash| crash.ended_at() + test_age >= fixture_age || is_last_process(crash));
         for crash in &mut self.crashes {
             crash.lifetime = to_test_time(*crash.lifetime.start())..=to_test_time(crash.ended_at());
         }

@@ -48,6 +48,13 @@ pub(crate) struct PeerSnapshots {
         expect(dead_code, reason = "there are no bundles")
     )]
     pub(crate) own_crashes: Option<Arc<CrashLog>>,
+    /// In a fixture process, when the test began that asks for the evidence. The earlier crashes of
+    /// the peers in `own` count only if they have left a peer down.
+    #[cfg_attr(
+        not(feature = "harness"),
+        allow(dead_code, reason = "there are no bundles")
+    )]
+    pub(crate) asking_test_began_at: Option<Instant>,
     /// The labels that the peers have in live output.
     pub(crate) labels: Labels,
     /// The barriers at which the test itself waited, and for how long.

@@ -8,6 +8,7 @@ use super::open_tests::OpenTest;
 use crate::bundle::run_index::{self, IndexEntry};
 use crate::bundle::{github_summary, run_directory};
 use crate::context::nextest_attempt::NextestAttempt;
+use crate::context::runner;
 
 /// The open tests of a process, with all that another process needs to list them.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -15,6 +16,7 @@ pub(super) struct UnfinishedTests {
     pub(super) tests: Vec<OpenTest>,
     executable: String,
     nextest_attempt: Option<NextestAttempt>,
+    is_process_per_test: bool,
     /// When `tests` last changed. The rows get this time, and so precede those of a retry even if
     /// the watcher writes them late.
     changed: SystemTime,
@@ -26,6 +28,7 @@ impl UnfinishedTests {
             tests: Vec::new(),
             executable: run_directory::executable_name(),
             nextest_attempt: NextestAttempt::current(),
+            is_process_per_test: runner::is_process_per_test(),
             changed: SystemTime::now(),
         }
     }
@@ -75,8 +78,14 @@ impl UnfinishedTests {
                     "the test's own process {how_it_ended} while it ran {running_tests} tests, any of \
                      which may be the cause"
                 )
-            } else {
+            } else if self.is_process_per_test {
                 format!("the test's own process {how_it_ended}")
+            } else {
+                // Libtest may have run other tests at that time, which do not use this library.
+                format!(
+                    "the test's own process {how_it_ended}, in this test or in one that does not \
+                     use `peer`"
+                )
             };
             self.list(
                 test,

@@ -19,6 +19,7 @@ use rustix::fs::{FlockOperation, flock};
 
 use super::listing::UnfinishedTests;
 use crate::bundle::{github_summary, run_directory};
+use crate::context::runner;
 
 /// The argument that makes a test executable a watcher. The pid of the runner and the name of the
 /// run follow it.
@@ -91,6 +92,9 @@ fn spawn(run: &RunIdentity, listener: UnixListener) -> io::Result<()> {
     // waits for the rows of the last test.
     let stderr = if run.outlives_this_process() {
         os::open_stderr_of(run.leader_pid).map_or_else(Stdio::null, Stdio::from)
+    } else if runner::is_nextest() {
+        // Behind a wrapper, this output is the test's own, and nextest would report a leak.
+        Stdio::null()
     } else {
         io::stderr().as_fd().try_clone_to_owned()?.into()
     };

@@ -40,6 +40,8 @@ pub enum CoreError {
     OverLimit(u64),
     /// The file would take more than this many bytes, which is half of the free disk space.
     DiskFull(u64),
+    /// The file would be longer than `ulimit -f` allows.
+    TooLong,
     /// An ELF file cannot list all mappings of the process.
     TooManyMappings,
     /// The process was killed meanwhile.
@@ -105,6 +107,7 @@ impl fmt::Display for CoreError {
                 "it would take more than {}, which is half of the free disk space",
                 format_bytes(*bytes)
             ),
+            Self::TooLong => f.write_str("it would be longer than `ulimit -f` allows"),
             Self::TooManyMappings => f.write_str("the process has too many memory mappings"),
             Self::Killed => f.write_str("the process was killed while it was being written"),
             Self::TimedOut => f.write_str("writing it took too long"),

@@ -180,6 +180,8 @@ impl ListedCrash<'_> {
              set sysroot {folder}/{LIBRARY_FOLDER}\n\
              set solib-search-path {folder}/{LIBRARY_FOLDER}\n\
              set pagination off\n\
+             # gdb 16.3 aborts at the arguments of some Rust functions. `info args` shows them.\n\
+             set print frame-arguments none\n\
              file {folder}/{EXECUTABLE_FILE}\n\
              core-file {folder}/{CORE_FILE}\n\
              echo Ignore warnings about the original paths of files: {folder} has copies.\\n\n\
@@ -191,7 +193,9 @@ impl ListedCrash<'_> {
             script += &format!(
                 "# Select the frame of the crash in your own code.\n\
                  while $pc != {:#x} && $pc != {:#x}\n  up-silently\nend\n\
-                 up {}\n",
+                 set print frame-arguments scalars\n\
+                 up {}\n\
+                 set print frame-arguments none\n",
                 frame.address,
                 frame.address.wrapping_add(1),
                 frame.inlined_calls

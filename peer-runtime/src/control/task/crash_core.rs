@@ -37,15 +37,36 @@ pub(super) async fn collect(
     peer: &Incarnation,
     ending: &ProcessEnding,
 ) -> Option<CoreEvidence> {
+    let core = find(launch_spec, peer, ending).await;
+
+    // The peer's children have inherited its raised limit. Its own directory is removed after a
+    // pass, and is evidence after a failure.
+    if peer.process.is_core_limit_raised()
+        && !peer.identity.options.own_dir
+        && let Some(search) = plan_search(peer, ending)
+    {
+        let removal = spawn_blocking(move || search.remove_unrequested());
+        interrupt::within(BACKTRACE_TIMEOUT, removal).await;
+    }
+    core
+}
+
+async fn find(
+    launch_spec: &LaunchSpec,
+    peer: &Incarnation,
+    ending: &ProcessEnding,
+) -> Option<CoreEvidence> {
+    // A node may survive the fault that it has announced, and a stop may use SIGQUIT. But a test that
+    // sends such a signal by itself may want the core file.
+    let is_normal_end = matches!(ending.cause(), ExitCause::Requested | ExitCause::Finished);
     let signal = ending.exit.direct_or_shell_signal();
     let core_signal = signal.filter(|signal| os::dumps_core(*signal));
-    // A crash handler may end its process with an exit status. But a node may also survive the fault
-    // that it has announced, and then end normally.
-    let has_failed = !matches!(ending.cause(), ExitCause::Requested | ExitCause::Finished);
-    if core_signal.is_none() && !has_failed {
+    let is_by_core_signal_of_test = core_signal.is_some() && ending.is_by_signal_alone();
+    if is_normal_end && !is_by_core_signal_of_test {
         return None;
     }
 
+    // This needs no signal, because a crash handler may end its process with an exit status.
     let write_error = match peer.process.crash_watch().and_then(CrashWatch::take_core) {
         Some(Ok(dump)) => {
             let dump = Arc::new(dump);
@@ -71,29 +92,29 @@ async fn find_kernel_core(
     ending: &ProcessEnding,
     signal: i32,
 ) -> Option<CoreEvidence> {
-    let pattern = os::core_pattern()?;
-    let Some(pid) = address::local_pid(peer) else {
+    if address::local_pid(peer).is_none() {
         let why = "core files are not collected from other hosts";
         return Some(CoreEvidence::Missing(why.to_owned()));
-    };
+    }
 
-    let files = FileSearchInfo::for_peer(peer, PeerState::Down(ending.exit.clone()));
+    let search = plan_search(peer, ending)?;
     let scope_directory = launch_spec.owner.owned_resources().priv_dir.created_path();
-    let search = KernelCoreSearch {
-        pattern,
-        pid,
+    let lookup = spawn_blocking(move || search.find(signal, scope_directory.as_deref()));
+    interrupt::within(BACKTRACE_TIMEOUT, lookup).await?.ok()
+}
+
+fn plan_search(peer: &Incarnation, ending: &ProcessEnding) -> Option<KernelCoreSearch> {
+    let files = FileSearchInfo::for_peer(peer, PeerState::Down(ending.exit.clone()));
+    Some(KernelCoreSearch {
+        pattern: os::core_pattern()?,
+        pid: files.pid?,
         session: peer.process.pid,
-        signal,
         modified_since: files.modified_since,
         directory: files.directory,
         mentioned_paths: files.mentioned_paths,
-        scope_directory,
         are_cores_wanted: are_cores_wanted(),
         is_limit_raised: peer.process.is_core_limit_raised(),
-    };
-    interrupt::within(BACKTRACE_TIMEOUT, spawn_blocking(move || search.run()))
-        .await?
-        .ok()
+    })
 }
 
 /// Reads the stack of the crash from a core file, for a process that was not seen at its crash.

@@ -30,13 +30,11 @@ pub(super) struct KernelCoreSearch {
     /// The session that the spawned process leads. If that process is a prefix such as `timeout`,
     /// the server is another member.
     pub(super) session: u32,
-    pub(super) signal: i32,
     pub(super) modified_since: SystemTime,
     /// The working directory in which the process has started.
     pub(super) directory: PathBuf,
-    /// The process may have changed into one of these, or into a folder of `scope_directory`.
+    /// The process may have changed into one of these.
     pub(super) mentioned_paths: Vec<PathBuf>,
-    pub(super) scope_directory: Option<PathBuf>,
     pub(super) are_cores_wanted: bool,
     pub(super) is_limit_raised: bool,
 }
@@ -59,35 +57,56 @@ struct Absence {
 }
 
 impl KernelCoreSearch {
-    pub(super) fn run(&self) -> CoreEvidence {
-        let user_limit = getrlimit(Resource::Core);
-        let has_user_allowed = user_limit.current != Some(0);
-
-        let mut candidates = self.candidates();
-        let own = self.choose(candidates.iter().map(|candidate| &candidate.contents));
-        match own {
-            Some(index) => {
-                let is_only_for_us = self.is_limit_raised && !has_user_allowed;
-                candidates.swap_remove(index).open(is_only_for_us)
-            }
-            None => self.explain_absence(Absence {
-                is_allowed: has_user_allowed || self.is_limit_raised,
+    /// Finds the core file of a process that `signal` has killed. The process may also have changed
+    /// into a folder of `scope_directory`.
+    pub(super) fn find(&self, signal: i32, scope_directory: Option<&Path>) -> CoreEvidence {
+        let mut candidates = self.open_candidates(self.list_possible_paths(scope_directory));
+        let cores: Vec<_> = candidates.iter().map(|core| &core.contents).collect();
+        let Some(index) = self.choose(&cores, signal) else {
+            let user_limit = getrlimit(Resource::Core);
+            return self.explain_absence(Absence {
+                is_allowed: user_limit.current != Some(0) || self.is_limit_raised,
                 is_forbidden: user_limit.maximum == Some(0),
                 has_foreign_core: !candidates.is_empty(),
-            }),
+            });
+        };
+
+        let own = candidates.swap_remove(index);
+        if self.are_files_unrequested() {
+            own.remove();
+        }
+        own.into_evidence()
+    }
+
+    /// Removes the core files of the peer and of its children from its working directory, if they
+    /// exist only because this library has raised the limit. They contain secrets, and no bundle gets
+    /// them.
+    pub(super) fn remove_unrequested(&self) {
+        if !self.are_files_unrequested() || self.handler().is_some() {
+            return;
+        }
+        let paths = list_folder(&self.directory.join(self.pattern_folder()));
+        for candidate in self.open_candidates(paths) {
+            if candidate.contents.session == self.session {
+                candidate.remove();
+            }
         }
     }
 
+    /// Whether the user's own limit would have allowed no core file.
+    fn are_files_unrequested(&self) -> bool {
+        self.is_limit_raised && getrlimit(Resource::Core).current == Some(0)
+    }
+
     /// Returns the index of the core file that shows the peer's crash.
-    fn choose<'a>(
-        &self,
-        mut cores: impl Iterator<Item = &'a CoreContents> + Clone,
-    ) -> Option<usize> {
-        if let Some(index) = cores.clone().position(|core| core.pid == self.pid) {
+    fn choose(&self, cores: &[&CoreContents], signal: i32) -> Option<usize> {
+        if let Some(index) = cores.iter().position(|core| core.pid == self.pid) {
             return Some(index);
         }
         // A prefix reports the signal that has killed its child.
-        cores.position(|core| core.session == self.session && core.signal == self.signal)
+        cores
+            .iter()
+            .position(|core| core.session == self.session && core.signal == signal)
     }
 
     /// Returns the program or the socket that receives core files, if the pattern names one.
@@ -96,26 +115,34 @@ impl KernelCoreSearch {
         command.split_whitespace().next()
     }
 
-    /// Opens the core files that the pattern allows, and that are not older than the process.
-    fn candidates(&self) -> Vec<Candidate> {
+    /// The kernel resolves a relative folder against the working directory of the process.
+    fn pattern_folder(&self) -> &Path {
+        Path::new(&self.pattern).parent().unwrap_or(Path::new(""))
+    }
+
+    /// Lists the files in all folders into which the kernel may have written.
+    fn list_possible_paths(&self, scope_directory: Option<&Path>) -> Vec<PathBuf> {
         if self.handler().is_some() {
             return Vec::new();
         }
-        let pattern = Path::new(&self.pattern);
-        let pattern_folder = pattern.parent().unwrap_or(Path::new(""));
-        let pattern_name = pattern.file_name().unwrap_or_default().to_string_lossy();
-        let name_start = pattern_name.split('%').next().unwrap_or_default();
 
-        // The kernel resolves a relative pattern against the working directory of the process.
+        let pattern_folder = self.pattern_folder();
         let mut paths = list_folder(&self.directory.join(pattern_folder));
-        if pattern.is_relative() {
+        if pattern_folder.is_relative() {
             for folder in &self.mentioned_paths {
                 paths.extend(list_folder(&folder.join(pattern_folder)));
             }
-            if let Some(directory) = &self.scope_directory {
+            if let Some(directory) = scope_directory {
                 paths.extend(list_tree(directory));
             }
         }
+        paths
+    }
+
+    /// Opens the core files whose names the pattern allows, and that are not older than the process.
+    fn open_candidates(&self, paths: Vec<PathBuf>) -> Vec<Candidate> {
+        let pattern_name = self.pattern.rsplit('/').next().unwrap_or_default();
+        let name_start = pattern_name.split('%').next().unwrap_or_default();
 
         let has_matching_name = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default();
@@ -130,7 +157,7 @@ impl KernelCoreSearch {
 
     fn explain_absence(&self, absence: Absence) -> CoreEvidence {
         let pattern = &self.pattern;
-        let why = match self.handler() {
+        let mut why = match self.handler() {
             _ if !absence.is_allowed && !self.are_cores_wanted => {
                 format!("run the tests with {CORES_VARIABLE}=1")
             }
@@ -160,6 +187,9 @@ impl KernelCoreSearch {
                 self.directory.display()
             ),
         };
+        if !peer_inspect::CAN_INSPECT {
+            why += "; with the feature `stacks`, `peer` writes that of a Rust process itself";
+        }
         CoreEvidence::Missing(why)
     }
 }
@@ -182,18 +212,19 @@ impl Candidate {
         })
     }
 
-    /// Turns the core file of the peer into evidence. If it exists only because this library has
-    /// raised the limit, its name is removed, so that the user's directory stays as it was.
+    /// Removes the name of the file, so that the user's directory stays as it was.
     ///
-    /// Proof of ownership: the file has the id of the peer's process or session, is not older than
-    /// that process, and the path still leads to it.
-    fn open(self, is_only_for_us: bool) -> CoreEvidence {
-        let length = self.file.metadata().map_or(0, |metadata| metadata.len());
-        if is_only_for_us && is_at(&self.file, &self.path) {
+    /// Proof of ownership: the caller has found the id of the peer's process or session in the file.
+    /// It is not older than that process, and the path still leads to it.
+    fn remove(&self) {
+        if is_at(&self.file, &self.path) {
             // After an error, the file stays where the kernel has put it.
             let _ = fs::remove_file(&self.path);
         }
+    }
 
+    fn into_evidence(self) -> CoreEvidence {
+        let length = self.file.metadata().map_or(0, |metadata| metadata.len());
         if length < self.contents.expected_length() {
             return CoreEvidence::Missing(format!(
                 "the kernel has cut `{}` short; see `ulimit -c`, and the free disk space",
@@ -202,7 +233,7 @@ impl Candidate {
         }
         CoreEvidence::Open {
             dump: Arc::new(CoreDump::new(self.file, self.contents)),
-            path: (!is_only_for_us).then_some(self.path),
+            path: Some(self.path),
         }
     }
 }

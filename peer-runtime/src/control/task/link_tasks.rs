@@ -146,7 +146,10 @@ fn spawn_maintenance(context: ConnectionContext, spec: &BootSpec) -> JoinHandle<
     };
 
     io_thread::spawn(async move {
-        let expire_calls = peer.link.calls.expire(|| peer.process.is_exiting());
+        let expire_calls = peer.link.calls.expire(
+            || peer.process.is_exiting(),
+            || peer.process.is_writing_core(),
+        );
         let heartbeats = async {
             if needs_heartbeats {
                 send_heartbeats(&peer, &has_received_data, &events).await;

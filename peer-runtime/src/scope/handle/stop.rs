@@ -395,14 +395,34 @@ async fn stop_together(peers: &[Peer], too_late: &mut StopDeadlineFuture<'_>) {
     for peer in peers {
         peer.current().lifecycle.end_with_scope();
     }
-    let all_gone = io_thread::within(deadline, wait_until_all_gone(peers));
-    let gone_in_time = run_until_deadline(too_late, all_gone).await.flatten();
+    let are_gone = run_until_deadline(too_late, wait_for_exits(peers, deadline)).await;
 
-    if gone_in_time.is_none() {
+    if are_gone != Some(true) {
         for peer in peers {
             peer.current().lifecycle.abandon_with_scope();
         }
         wait_until_all_gone(peers).await;
+    }
+}
+
+/// Returns whether all `peers` are gone by `deadline`. A core file postpones the deadline, because a
+/// kill would hide its crash.
+async fn wait_for_exits(peers: &[Peer], mut deadline: Deadline) -> bool {
+    let is_writing_core = |peer: &Peer| peer.current().process.is_writing_core();
+    let mut was_writing_core = false;
+    loop {
+        let gone = io_thread::within(deadline, wait_until_all_gone(peers)).await;
+        if gone.is_some() {
+            return true;
+        }
+
+        // The exit needs its full time after the end of the core file, too.
+        let is_writing = peers.iter().any(is_writing_core);
+        if !is_writing && !was_writing_core {
+            return false;
+        }
+        was_writing_core = is_writing;
+        deadline = Deadline::after(SCOPE_END_TIMEOUT);
     }
 }
 

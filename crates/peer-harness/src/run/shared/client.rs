@@ -323,6 +323,13 @@ fn spawn_fixture_process(
         command.arg(identity.leader_pid.to_string());
         command.arg(&identity.id);
     }
+    // It stores the core files of its peers in the directory of this run.
+    #[cfg(feature = "harness")]
+    {
+        use crate::bundle::run_directory;
+        command.arg(run_directory::runner_pid().to_string());
+        command.arg(&*run_directory::NAME);
+    }
 
     // Leave the test's process group, because nextest kills that group if the test times out.
     command.process_group(0);

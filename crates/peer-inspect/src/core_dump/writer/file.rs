@@ -8,6 +8,7 @@ use std::path::Path;
 use peer_base::text::unique_name::random_name;
 use peer_base::util::timeouts::{CORE_WRITE_TIMEOUT, Deadline};
 use rustix::fs::{Mode, OFlags};
+use rustix::process::{Resource, getrlimit};
 
 use super::headers::{self, ProcessNotes};
 use super::memory::{ProcessMemory, page_size};
@@ -58,6 +59,18 @@ pub(super) fn write(
     };
     let beginning = headers::encode(&notes, &mut segments)?;
 
+    let ends = segments
+        .iter()
+        .map(|segment| segment.position + segment.stored_bytes);
+    let length = ends.max().ok_or(CoreError::Killed)?;
+    // Beyond that limit, the kernel would kill this process with SIGXFSZ.
+    if getrlimit(Resource::Fsize)
+        .current
+        .is_some_and(|limit| length > limit)
+    {
+        return Err(CoreError::TooLong);
+    }
+
     let mut output = Output::create(settings).map_err(CoreError::Unwritable)?;
     output.write(&beginning, 0)?;
     let mut buffer = vec![0; BUFFER_BYTES];
@@ -66,10 +79,9 @@ pub(super) fn write(
     }
 
     let file = output.file;
-    let contents = CoreDump::read_contents(&file).ok_or(CoreError::Killed)?;
     // The file may end with a hole.
-    file.set_len(contents.expected_length())
-        .map_err(CoreError::Unwritable)?;
+    file.set_len(length).map_err(CoreError::Unwritable)?;
+    let contents = CoreDump::read_contents(&file).ok_or(CoreError::Killed)?;
 
     // These links also lead to a deleted executable, and into another mount namespace.
     let executable = process.path("exe");

@@ -7,11 +7,9 @@ fn search(pattern: &str) -> KernelCoreSearch {
         pattern: pattern.to_owned(),
         pid: 7,
         session: 7,
-        signal: SEGV,
         modified_since: SystemTime::UNIX_EPOCH,
         directory: "/srv".into(),
         mentioned_paths: Vec::new(),
-        scope_directory: None,
         are_cores_wanted: true,
         is_limit_raised: true,
     }
@@ -33,7 +31,7 @@ fn only_the_core_of_the_process_or_of_a_child_with_its_signal_is_chosen() {
         core(10, 7, SEGV),
         core(7, 7, SEGV),
     ];
-    let chosen = [4, 3, 2].map(|count| search("core").choose(cores[..count].iter()));
+    let chosen = [4, 3, 2].map(|count| search("core").choose(&cores.each_ref()[..count], SEGV));
     assert_eq!(chosen, [Some(3), Some(2), None]);
 }
 
