@@ -15,6 +15,7 @@ use support::{Folder, Harness, Ran, command, fixtures, needs, root, run, says, u
 use crate::harness::assertions::assert_lacks;
 
 const BUGS: [&str; 4] = ["abort", "segfault", "double_free", "overflow"];
+const NO_FILES: [PathBuf; 0] = [];
 
 /// A run of one subject, which has a working directory of its own.
 struct Run {
@@ -149,7 +150,7 @@ fn assert_cores_open_elsewhere(prefix: &str) {
     for (bug, mut bundle) in BUGS.into_iter().zip(bundles) {
         bundle.move_away();
         says(bundle.assert_shows(bug), &["order = 4711"]);
-        assert_eq!(bundle.leftovers(), [Path::new(""); 0]);
+        assert_eq!(bundle.leftovers(), NO_FILES);
     }
 }
 
@@ -179,7 +180,7 @@ fn the_core_of_a_node_begins_at_the_bug() {
     for bug in BUGS {
         let bundle = Run::new("in_a_node", bug).failed();
         bundle.assert_shows(bug);
-        assert_eq!(bundle.leftovers(), [Path::new(""); 0]);
+        assert_eq!(bundle.leftovers(), NO_FILES);
     }
 }
 
@@ -337,7 +338,7 @@ fn a_passing_test_leaves_no_core() {
     run(&mut passing.command).passed();
 
     assert!(!passing.folder.path("dumps").exists());
-    assert_eq!(below(&passing.folder.path("work")), [Path::new(""); 0]);
+    assert_eq!(below(&passing.folder.path("work")), NO_FILES);
 }
 
 #[peer_test]
@@ -350,7 +351,7 @@ fn results_of_tools_and_requested_stops_are_no_crashes() {
         bundle.summary["crashes"]
     );
     says(bundle.dump(0), &["bugs::abort\n"]);
-    assert_eq!(bundle.leftovers(), [Path::new(""); 0]);
+    assert_eq!(bundle.leftovers(), NO_FILES);
 }
 
 #[peer_test]
