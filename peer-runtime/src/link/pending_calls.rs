@@ -607,3 +607,37 @@ impl PendingCalls {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use peer_base::util::io_thread;
+
+    use super::*;
+
+    /// Returns whether a call whose deadline has passed times out.
+    fn times_out(is_writing_core: bool) -> bool {
+        let calls = PendingCalls::default();
+        let overdue = Deadline::after(Duration::ZERO);
+        let mut answer = calls.add(1, CallName::new("crash"), CallerKind::Test, overdue);
+
+        // `expire` finishes its step before this task can see the notification.
+        let checked = Notify::new();
+        let check = || {
+            checked.notify_one();
+            is_writing_core
+        };
+        io_thread::handle().block_on(async {
+            tokio::select! {
+                () = calls.expire(|| false, check) => {}
+                () = checked.notified() => {}
+            }
+        });
+        answer.try_recv().is_ok()
+    }
+
+    #[test]
+    fn a_call_does_not_time_out_while_a_core_file_is_written() {
+        assert!(times_out(false));
+        assert!(!times_out(true));
+    }
+}

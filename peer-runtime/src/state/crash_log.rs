@@ -27,6 +27,8 @@ const KEPT_PER_SCOPE: usize = 32;
 pub struct CrashRecord {
     /// The peer as it was when the process had ended.
     pub node: PeerDescription,
+    /// When the process began to exit.
+    pub at: Instant,
     /// From the spawn of the process until its output had been read.
     pub lifetime: RangeInclusive<Instant>,
     /// `None` if the process has not ended in a way that leaves a core file.

@@ -56,10 +56,11 @@ impl PendingCrashes {
             crashes.push(Crash {
                 node: record.node,
                 number,
+                at: since_start(&record.at),
                 lifetime: since_start(record.lifetime.start())..=since_start(record.lifetime.end()),
                 core: record.core.as_ref().map(core_files::store),
             });
         }
-        sort::by_key(crashes, Crash::ended_at);
+        sort::by_key(crashes, |crash| crash.at);
     }
 }

@@ -120,7 +120,9 @@ impl FixtureEvidence {
             line.at = to_test_time(line.at);
         }
         for crash in &mut self.crashes {
-            crash.lifetime = to_test_time(*crash.lifetime.start())..=to_test_time(crash.ended_at());
+            let spawned_at = to_test_time(*crash.lifetime.start());
+            crash.lifetime = spawned_at..=to_test_time(*crash.lifetime.end());
+            crash.at = to_test_time(crash.at);
         }
         self
     }

@@ -210,8 +210,11 @@ pub(super) fn write(
     };
     let bundle_facts = &mut last.bundle;
     // The comments and the replay command are part of the bundle's texts, so add them first.
-    let crash_comments = crashes::report_comments(&bundle_facts.crashes, are_cores_wanted());
-    bundle_facts.comments.extend(crash_comments);
+    for comment in crashes::report_comments(&bundle_facts.crashes, are_cores_wanted()) {
+        bundle_facts
+            .comments
+            .push(last.labels.replace_names(&comment));
+    }
 
     let directory = match kind {
         AttemptKind::Retried => Bundle::create_directory(&report.name, Some(report.attempt))?,

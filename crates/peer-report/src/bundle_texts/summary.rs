@@ -282,7 +282,7 @@ fn crash_json<'a>(listed: &'a ListedCrash<'_>) -> JsonObject<'a> {
     JsonObject::default()
         .with("node", listed.node_name())
         .with("number", crash.number)
-        .with("at", crash.ended_at().as_secs_f64())
+        .with("at", crash.at.as_secs_f64())
         .with("reason", sanitized(listed.reason()))
         .with_some("location", location.map(Location::to_string))
         .with("dump", listed.dump_file.as_str())

@@ -21,6 +21,8 @@ pub struct Crash {
     pub node: PeerDescription,
     /// The position among all crashes of the peer, from 1. A bundle may lack some of them.
     pub number: usize,
+    /// When the process began to exit.
+    pub at: Duration,
     /// From the spawn of the process until its output had been read.
     pub lifetime: RangeInclusive<Duration>,
     /// `None` if the process has not ended in a way that leaves a core file.
@@ -67,10 +69,4 @@ pub struct FramePosition {
     pub address: u64,
     /// How many functions are inlined into it at that address.
     pub inlined_calls: usize,
-}
-
-impl Crash {
-    pub fn ended_at(&self) -> Duration {
-        *self.lifetime.end()
-    }
 }

@@ -56,7 +56,7 @@ pub(crate) fn publish(
 
     record_crashed_children(peer);
     let unexpected_exit = record_unexpected_exit(peer, ending, exit_began_at, linkage);
-    record_crash(peer, ending, unexpected_exit.clone(), core);
+    record_crash(peer, ending, exit_began_at, unexpected_exit.clone(), core);
     peer.activities
         .add(ActivityKind::End, reason.to_string().into(), exit_began_at);
 
@@ -102,6 +102,7 @@ pub(super) fn record_crashed_children(peer: &Incarnation) {
 fn record_crash(
     peer: &Incarnation,
     ending: &ProcessEnding,
+    exit_began_at: Instant,
     exit: Option<Arc<UnexpectedExit>>,
     core: Option<CoreEvidence>,
 ) {
@@ -124,6 +125,7 @@ fn record_crash(
     };
     peer.crash_log.add(CrashRecord {
         node,
+        at: exit_began_at,
         lifetime: peer.identity.spawned_at..=Instant::now(),
         core,
         exit,

@@ -24,7 +24,7 @@ pub(super) fn render_section(result: &RenderedReport<'_>) -> String {
              {}</div><pre class=\"located\">{}</pre>{}</div>",
             escape_text(short_names.get(&crash.node.id.name)),
             crash.number,
-            format_seconds(crash.ended_at()),
+            format_seconds(crash.at),
             render_link("crash dump", &listed.dump_file),
             escape_text(listed.reason()),
             render_core(&listed),

@@ -35,6 +35,7 @@ fn crash(name: &str, number: usize, core: Option<Core>) -> Crash {
     Crash {
         node,
         number,
+        at: start,
         lifetime: start..=start + Duration::from_millis(900),
         core,
     }
