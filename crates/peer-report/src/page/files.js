@@ -5,6 +5,15 @@
  * @typedef {{parts: string[], bytes: number, path?: string, note?: string}} Listed
  */
 
+const link = (parent, text, path) => add(parent, "a", text).href = path.split("/").map(encodeURIComponent).join("/");
+const counted = (count, noun) => `${count} ${noun}${count === 1 ? "" : "s"}`;
+
+function folded(parent, title) {
+  const details = add(parent, "details");
+  add(details, "summary", title, "dim");
+  return details;
+}
+
 /** A directory with more files than this is folded. */
 const UNFOLDED = 8;
 

@@ -4,10 +4,7 @@ const data = JSON.parse(find("#data").textContent);
 const events = find("#timeline").textContent.split("\n").filter(Boolean).map(line => JSON.parse(line));
 const add = (parent, tag, textContent = "", className = "") =>
   parent.appendChild(Object.assign(document.createElement(tag), { textContent, className }));
-const link = (parent, text, path) => add(parent, "a", text).href = path.split("/").map(encodeURIComponent).join("/");
 const local = name => name.split("@")[0];
-const seconds = time => `${time.toFixed(3)} s`;
-const counted = (count, noun) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
 // What the page calls each node: its label, or else its name.
 const shortNames = new Map(data.nodes.map(node => {
@@ -52,12 +49,6 @@ function withSources(parent, text) {
       find("dialog").showModal();
     } });
   }
-}
-
-function folded(parent, title) {
-  const details = add(parent, "details");
-  add(details, "summary", title, "dim");
-  return details;
 }
 
 find("#without-scripts").remove();

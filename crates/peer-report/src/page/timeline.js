@@ -4,6 +4,7 @@ const MOST = 2000; // lines in the page at once
 const ROW = 24, MARGIN = 12;
 /** The width of a character in a drawing, in pixels. */
 const CHARACTER = 7.6;
+const seconds = time => `${time.toFixed(3)} s`;
 const MARKS = { crash: "✖", panic: "✖", fault: "◆", down: "■", failure: "▼" };
 /** The kinds that the checkbox hides. */
 const WAITS = ["call", "cast", "barrier", "eventually", "connection"];
