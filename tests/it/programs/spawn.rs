@@ -71,6 +71,7 @@ async fn each_hint_fits_its_error() -> peer::Result {
 
     let in_folder = |name| StartOptions::new().program(folder.path(name));
     let in_path = |name| StartOptions::new().program(name);
+    let in_own_path = |name| in_path(name).env([("PATH", folder.path(""))]);
     for (options, expected_hint) in [
         (
             in_folder("python"),
@@ -87,6 +88,8 @@ async fn each_hint_fits_its_error() -> peer::Result {
             in_path("sleep").env([("PATH", "/nowhere")]),
             "a different `PATH`",
         ),
+        (in_own_path("plain"), "chmod +x"),
+        (in_own_path("windows"), "Windows line endings"),
     ] {
         let error = refused(peer::start_link(options)).await.to_string();
         let (_, hint) = error.split_once("help: ").expect(&error);
