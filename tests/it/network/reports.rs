@@ -40,6 +40,21 @@ fn nodes_per_band(timeline: &str) -> Vec<usize> {
 }
 
 #[peer_test]
+async fn a_report_names_a_proxy_that_would_get_the_requests_of_the_test() {
+    let report_with_exceptions = |list| {
+        let mut subject = subject("after_faults");
+        subject
+            .env("http_proxy", "http://127.0.0.1:9")
+            .envs([("no_proxy", list), ("NO_PROXY", list)]);
+        FailedRun::of(&mut subject).ran.text()
+    };
+
+    says(&report_with_exceptions("localhost"), &["`http_proxy`"]);
+    let report = report_with_exceptions("localhost,198.19.0.0/16");
+    assert!(!report.contains("`http_proxy`"), "{report}");
+}
+
+#[peer_test]
 async fn faults_and_frames_are_reported() {
     let failed = run_failing("after_faults");
     let report = with_single_spaces(&failed.ran.text());

@@ -10,14 +10,7 @@ use peer_runtime::{Endpoint, EnvValue};
 use peer_switch::network::{Network, run_blocking};
 use tokio::net::TcpStream;
 
-const PROXY_VARIABLES: [&str; 6] = [
-    "http_proxy",
-    "https_proxy",
-    "all_proxy",
-    "HTTP_PROXY",
-    "HTTPS_PROXY",
-    "ALL_PROXY",
-];
+use super::proxy::PROXY_VARIABLES;
 
 /// Modifies `request` so that the process `name` starts in the namespaces of `endpoint`.
 pub(crate) async fn enter_network(

@@ -23,6 +23,8 @@ use peer_switch::subnet::{NODE_MEMBERS, TEST_MEMBER, member_name};
 use peer_switch::traffic::{self, NetworkOwner};
 use tokio::task::AbortHandle;
 
+use super::proxy;
+
 /// The environment variable that can turn the seccomp filter off.
 const FILTER_VARIABLE: &str = "PEER_NET_FILTER";
 
@@ -185,7 +187,11 @@ impl NetworkSession {
             NetworkOwner::EnclosingGroup
         };
         let display_name = |member| self.display_name(member);
-        let summary = traffic::format_summary(traffic, self.network.setup, owner, &display_name);
+        let setup = self.network.setup;
+        let mut summary = traffic::format_summary(traffic, setup, owner, &display_name);
+        if let Some(line) = proxy::describe_proxy(setup.subnet, |name| std::env::var(name).ok()) {
+            summary = format!("{line}\n{summary}");
+        }
         report.traffic = Some(summary);
 
         let table = traffic::format_table(traffic, usize::MAX, &member_name);
