@@ -68,6 +68,17 @@ use crate::faults::clock::{ClockDevice, ClockSkip};
 /// test also warns.
 ///
 /// # Limits
+/// - A clock needs `ptrace`, so it does not work under `strace -f`. Docker needs
+///   `--cap-add SYS_PTRACE` for a server that changes its user or, like Erlang, uses a timerfd.
+/// - A process with a signal handler that lacks `SA_RESTART`, such as a shell, Python or Redis,
+///   stays traced, even with `PEER_TRACE=0`.
+/// - The peer cannot use `sudo`, or give disks or clocks to its own peers. If it installs a seccomp
+///   filter, that filter must let the programs that it starts call `time`, `mmap`, `mprotect` and
+///   `close`.
+/// - After a jump, a timerfd with `TFD_TIMER_CANCEL_ON_SET` slows down its process until that
+///   process reads, sets or closes it.
+/// - While a `skip` or a `run_for` is in progress, `advance` and the other faults block their async
+///   runtime until the current step ends. Await the skip first.
 /// - A skip misses the remaining time that an interrupted `nanosleep` stores in a second variable.
 ///   Where the vDSO cannot read the machine's clock source, a direct system call returns the true
 ///   monotonic time.
@@ -136,6 +147,19 @@ impl Clock {
     ///   the patience for all connections. These two limits end with a note.
     /// - **The frames on a delayed link** of a test network. All of them together get 10 times the
     ///   patience. After either limit, the test warns, and no further step waits for them.
+    ///
+    /// # Replies that a step cannot see
+    /// No socket shows that a reply is missing over UDP, over a Unix socket whose server has read
+    /// the request, or after the first part of the reply. In these cases, a step waits for a
+    /// quarter of the patience at first, and for less after each wait in vain. It still allows
+    /// about twice the time that this server has recently needed. If the reply is slower, **no note
+    /// says so**.
+    ///
+    /// A step does not wait at all for a reply through a pipe or a mailbox. Nor does it wait for a
+    /// reply to a UDP socket without `connect`, if another skipped process also has a UDP socket.
+    ///
+    /// If a server ends its long polls within the patience, they look like slow replies. If the
+    /// client also pauses between them, they can use up the whole time that a run has for replies.
     pub async fn run_for(&self, time: Duration) -> Result<(), Error> {
         Clocks::of([&self.0]).run_for(time).await
     }

@@ -84,7 +84,14 @@ const NEXT_SYNC_TIMEOUT: Duration = Duration::from_millis(250);
 /// - **Nothing outside the directory changes.** Symbolic links are not followed. A file that has a
 ///   hard link outside is replaced by a copy. The report mentions the first file that the node
 ///   syncs outside.
+/// - **One descriptor with `O_SYNC` or `O_DSYNC` exempts its whole file** from power losses and
+///   sync faults, so LMDB loses nothing even with `MDB_NOSYNC`. An attempt to open the file with
+///   such a flag has that effect even if it fails. A power loss warns of such a file.
 /// - Owners, modes and extended attributes are not rolled back.
+///
+/// This disk loses data only in ways in which a real disk can, but not in all of them. A real disk
+/// may also tear a page in its middle, keep only the earlier of two renames, keep a version between
+/// the synced and the newest one, or damage data.
 ///
 /// ## Files from outside the directory
 ///
@@ -133,10 +140,14 @@ const NEXT_SYNC_TIMEOUT: Duration = Duration::from_millis(250);
 ///
 /// A seccomp filter reports the node's syncs to the test process. That has these effects:
 ///
-/// - A process can have only one such listener, so the node cannot give disks to its own peers.
+/// - A process can have only one such listener, so the node cannot give disks or clocks to its own
+///   peers.
 /// - Unless the test has `CAP_SYS_ADMIN`, the node cannot gain rights by `sudo` or other setuid
 ///   programs.
 /// - `io_uring_setup` fails with `ENOSYS`, as on a kernel without it, and the report says so.
+/// - If the node opens a new file with `O_SYNC` or `O_DSYNC`, the test process creates that file.
+///   It uses its own rights, and ignores the `resolve` flags of `openat2`, so it can succeed where
+///   the node's own call would be refused.
 /// - If a sync through `io_submit` is held, delayed or failed, that call itself blocks or fails.
 /// - A signal whose handler lacks `SA_RESTART` can make a reported call fail with `EINTR`, in the
 ///   moment before the test process receives the call. Before Linux 5.19, that can happen until the

@@ -162,7 +162,9 @@ impl Peer {
     /// # Errors
     /// `is_bad_option` if the peer lacks the option [`disk`](crate::StartOptions::disk);
     /// `is_noproc` during a restart. If the node's syncs could not be tracked, the error says why,
-    /// and no file is changed.
+    /// and no file is changed. That happens beyond 2 GiB of synced data, if the test process cannot
+    /// keep a descriptor open for each file, for a 32-bit program, and if the directory contains a
+    /// mount point. Without root, it also happens if the node has cleared `PR_SET_DUMPABLE`.
     ///
     /// ```test_harness,no_run
     /// use peer::prelude::*;

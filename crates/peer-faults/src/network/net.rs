@@ -50,8 +50,22 @@ use crate::switched::session::NetworkSession;
 /// Faults never affect Unix sockets. The test reaches a node's Unix socket if it has a path. An
 /// abstract Unix socket is reachable only for the peers at the same address.
 ///
+/// A network has IPv4 only, at most 253 addresses, and no route out. So its peers cannot reach a
+/// shared server. Only the peers resolve the host names `n1`, `n2` and so on. They run on this
+/// machine: the options `on` and `connection`, and Erlang's `distributed()`, are refused.
+///
 /// Peers do not inherit `http_proxy`, `https_proxy` and `all_proxy`. They do not use the machine's
 /// nscd, not even for user names.
+///
+/// # Privileges
+///
+/// Peers have no privileges. If the tests run as root, peers see themselves as the user 65534, and
+/// own the files of root but of no other user. So run the tests as the owner of the checkout. In
+/// Docker, peers cannot listen below port 1024, and root must keep its default capability
+/// `CAP_SETFCAP`.
+///
+/// The test's thread, and the processes that it starts, cannot use `sudo` or run tests with
+/// networks or disks.
 ///
 /// # Half-open connections
 ///
@@ -96,14 +110,19 @@ use crate::switched::session::NetworkSession;
 /// there, such as one that the cluster advertises. Its duplicates and its epoll registrations move
 /// with it. All other sockets stay on your machine. So tests with and without networks can share a
 /// runtime, or a TCP client with a pool. They cannot share a UDP socket: it stays in its first
-/// network, and no longer reaches your machine.
+/// network, and no longer reaches your machine. If a thread blocks on a UDP socket before its first
+/// datagram is sent, bind that socket to [`client`](Self::client).
+///
+/// An HTTP client of the test follows the machine's proxy variables. Behind a proxy, add
+/// `198.19.0.0/16` to `NO_PROXY`. The report of a failure says if that is missing.
 ///
 /// This works on every thread of the test process, because the feature `faults` defines the symbols
 /// `connect`, `bind`, `sendto`, `sendmsg` and `sendmmsg`. Invalid arguments result in the C
 /// library's errors. With an address outside the networks, these functions are safe in a signal
 /// handler and after `fork`. On a thread with a seccomp filter, they are not cancellation points
 /// for `pthread_cancel`. If the executable defines one of these symbols itself, its own function
-/// runs, and counts as a direct system call.
+/// runs, and counts as a direct system call. Such an executable does not build with `lto = "fat"`
+/// or a sanitizer.
 ///
 /// For child processes and direct system calls, the test's thread gets a seccomp filter, which the
 /// threads and processes that it starts inherit. A thread that is older than the network has no
