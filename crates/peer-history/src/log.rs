@@ -66,7 +66,8 @@ const MAX_SHOWN_RECORDS: usize = 3;
 /// | invented | no append has its value, or that append has failed |
 /// | disputed | two replies or acknowledgements have different values at one offset: the replicas disagree |
 ///
-/// Offsets must increase, and appends and reads must number them alike.
+/// Offsets must increase, and appends and reads must number them alike. Each log is checked on its
+/// own, so the check does not cover transactions over several logs.
 ///
 /// The verdict is `Undecided` if a value is acknowledged as two records, unless
 /// `History::allow_duplicates` is set. Without a `read` after the last append, it is also

@@ -14,11 +14,10 @@ use serde::{Deserialize, Serialize};
 /// Records what a store has acknowledged during the workload of an
 /// [`Exploration`](super::Exploration). Needs the feature `faults`.
 ///
-/// It can be cloned, and passed to a `#[remote]` function of the test executable.
+/// It can be cloned, and passed as an argument of a call to a node of the test executable.
 ///
 /// ```no_run
 /// # fn commit(key: u64) -> peer::Result { Ok(()) }
-/// #[peer::remote]
 /// fn fill(acks: peer::exploration::Acks<u64>) -> peer::Result {
 ///     for key in 0..20 {
 ///         commit(key)?;

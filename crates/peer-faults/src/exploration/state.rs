@@ -17,7 +17,7 @@ use super::workload_node::WorkloadNode;
 ///
 /// ```no_run
 /// use peer::{exploration::CrashState, prelude::*};
-/// # #[remote] fn keys() -> Vec<u64> { Vec::new() }
+/// # fn keys() -> Vec<u64> { Vec::new() }
 /// async fn check(state: CrashState<u64>) -> peer::Result {
 ///     let stored = state.start().await?.call(keys, ()).await?;
 ///     assert!(state.acknowledged().iter().all(|key| stored.contains(key)));

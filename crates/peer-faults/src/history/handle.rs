@@ -149,6 +149,10 @@ impl<C: Checker> History<C> {
 
     /// Sets how long a check may search. The default is 20 s. `PEER_TIMETRAP_FACTOR` multiplies the
     /// limit.
+    ///
+    /// The search for linearizability can take exponential time in the number of concurrent
+    /// operations on one key. If a check ends as [`Undecided`](Verdict::Undecided), more keys or
+    /// fewer clients therefore help more than a longer limit.
     pub fn time_limit(mut self, limit: Duration) -> Self {
         self.limits.time = limit;
         self.log.lock().limits = self.limits;
@@ -156,7 +160,8 @@ impl<C: Checker> History<C> {
     }
 
     /// Sets the approximate memory limit of the search, in bytes, not counting the operations
-    /// themselves. The default is 512 MiB.
+    /// themselves. The default is 512 MiB. For [`Lists`], that is enough for about 1.3 million
+    /// transactions and steps, counted together.
     pub fn memory_limit(mut self, bytes: usize) -> Self {
         self.limits.bytes = bytes;
         self.log.lock().limits = self.limits;
@@ -165,6 +170,9 @@ impl<C: Checker> History<C> {
 
     /// Returns a client for use in your own task or thread. Reports identify the client by its
     /// `rank`.
+    ///
+    /// For async requests, use [`clients`](Self::clients), whose progress a nemesis waits for. This
+    /// method is for blocking clients, and for a fixed sequence of operations.
     pub fn client(&self, rank: usize) -> Client<C> {
         Client::new(Arc::clone(&self.log), self.number, rank, self.timeout)
     }
@@ -197,6 +205,9 @@ impl<C: Checker> History<C> {
     }
 
     /// Checks the operations recorded so far, on the calling thread.
+    ///
+    /// A test that expects a valid history awaits [`check`](Self::check) instead. Use this method
+    /// to assert that a known bug is still there.
     #[must_use]
     pub fn verdict(&self) -> Verdict {
         let limits = Limits {

@@ -91,6 +91,16 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// whole [`recovery`](Self::recovery) time. A test that passes prints its seed, and counts its
 /// faults and operations.
 ///
+/// # What a pass shows
+///
+/// A pass does not show that a system has no bug. The default faults and the rounds of a campaign
+/// were tuned on bugs that were planted on purpose, and find other bugs less often.
+///
+/// A kill can also end a hang before the nemesis has noticed it as an outage. The test then passes
+/// without a warning. That can happen if the hang begins just before a fault, if it holds up only
+/// some clients or only reads, or if the fault does not wait for progress, as with a
+/// [trigger](Fault::when) or [`progress(0)`](Self::progress).
+///
 /// # Repeating a failure
 ///
 /// The report has the seed and a command that replays the schedule. Add your own variables and
@@ -103,7 +113,8 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// its event or its role to whichever node has it in the new run.
 ///
 /// With `PEER_SHRINK`, a test that fails runs again with fewer faults. Each run has fresh nodes and
-/// its own time limit, and prints a line. The nodes of a group are not replaced.
+/// its own time limit, and prints a line. That needs a `#[peer_test]` that owns its nodes, because
+/// the nodes of a group are not replaced.
 ///
 /// 1. The search drops the faults that began after the failure, such as a wrong reply.
 /// 2. For up to half of its time, it tries subsets of the remaining faults, which keep their
@@ -118,6 +129,9 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// else the line of the test together with its verdict. The bundle is that of the first failure,
 /// with the result as `shrunk.txt`, and as a call of [`schedule`](Self::schedule) in
 /// `regression.txt`.
+///
+/// If a bug needs a long run, or shows only as a stall, most faults may stay in the result. Some of
+/// them may have no effect in a later run, which fails a strict test that plays this schedule.
 ///
 /// # Campaigns
 ///
@@ -164,11 +178,17 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// If a run of the shrinker fails with a new cause, that is a finding too. A failure of the test's
 /// own code counts only if the test passes without faults.
 ///
-/// A test runs only once if it has `#[should_panic]`, plays a fixed schedule, or does not own the
-/// nodes of its nemesis. In a `sequence`, its rounds run one at a time.
+/// A test runs only once if it is no `#[peer_test]`, has `#[should_panic]`, plays a fixed schedule,
+/// or does not own the nodes of its nemesis, as with those of a group. In a `sequence`, its rounds
+/// run one at a time. Under `peer::main!()`, groups run one after the other, so the times of their
+/// campaigns add up.
 ///
 /// A campaign does not vary the number of clients, because a test may tie a node or a state to each
-/// rank. It counts all stalls of a test as one finding.
+/// rank. Nor does it vary the sleeps and time-outs in the test's own code. It counts all stalls of
+/// a test as one finding.
+///
+/// The memory of the test process can grow slowly throughout a campaign. `BENCHMARKS.md` in the
+/// repository has figures for 15 minutes.
 ///
 /// `cargo test` passes no signal on: if only cargo gets one, the campaign is killed. Its bundles
 /// then stay, but its summary says `running`.

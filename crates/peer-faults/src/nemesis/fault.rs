@@ -356,6 +356,11 @@ impl Fault {
     /// The text is case-sensitive, and colour codes in the line do not count. The line must be
     /// printed after the run has begun, on standard output or standard error. A test that passes
     /// prints a warning if the trigger never fired.
+    ///
+    /// The node runs on while its line travels to the test. So the fault comes too late for a state
+    /// that lasts less than a few milliseconds, and it is also late if the server buffers the line.
+    /// If a sync marks the state, use [`when_syncing`](Self::when_syncing) or
+    /// [`when_synced`](Self::when_synced), which hold the node in that sync.
     #[doc(alias("trigger", "on_line"))]
     pub fn when(self, text: impl Into<String>) -> Self {
         Self {

@@ -79,6 +79,10 @@ impl Step {
 /// `append x 1, read x → []` passes, as it does in Elle. Adya's definitions, which name the
 /// anomalies G0 to G2, require that at every level. `Snapshot` and the stronger levels report an
 /// internal inconsistency.
+///
+/// No level finds phantom reads, because each step names its key, and none reads by a predicate.
+/// Only `StrongSnapshot` and `StrictSerializable` check the order of one client's transactions: at
+/// the other levels, a transaction may miss what the same client has committed before.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Isolation {
