@@ -1,143 +1,98 @@
 //! A raft cluster under test: the leader is killed, a follower is paused and catches up.
 //!
-//! `cargo test -p raft-example`
+//! `cargo test --test cluster`
 
-use std::net::SocketAddr;
-use std::sync::OnceLock;
-
+use peer::Remote;
 use peer::prelude::*;
 use raft_example::Member;
 
-const DEADLINE: Duration = Duration::from_secs(30);
+const TIME_LIMIT: Duration = Duration::from_secs(30);
 
-/// The member that runs in this process.
-static MEMBER: OnceLock<Member> = OnceLock::new();
+// The next four functions run in the nodes.
 
-fn member() -> &'static Member {
-    MEMBER.get().expect("`join` has started the member")
+async fn start(me: peer::Member, _: ()) -> peer::Result<Member> {
+    let addresses: Vec<_> = me.all().map(|node| node.addr_of("raft")).collect();
+    Ok(Member::start(me.rank() as u64, &addresses).await?)
 }
 
-// The `#[remote]` functions run in the nodes, when the test calls them.
-
-#[remote]
-async fn join(id: u64, addresses: Vec<SocketAddr>) -> peer::Result {
-    let member = Member::start(id, &addresses).await?;
-    MEMBER.set(member).expect("a node joins once");
-    Ok(())
+/// Returns the leader that `member` follows, unless that is the `killed` one.
+async fn live_leader(member: &mut Member, killed: Option<usize>) -> Option<usize> {
+    let leader = member.leader().await? as usize;
+    (Some(leader) != killed).then_some(leader)
 }
 
-#[remote]
-async fn write(key: String, value: String) -> peer::Result {
-    member().write(&key, &value).await?;
-    Ok(())
+async fn write(member: &Member, (key, value): (String, String)) -> peer::Result {
+    Ok(member.write(&key, &value).await?)
 }
 
-#[remote]
-async fn initialize(size: u64) -> peer::Result {
-    member().initialize(size).await?;
-    Ok(())
+async fn back_up(member: &mut Member, target: u64) -> peer::Result {
+    Ok(member.back_up(target).await?)
 }
 
-#[remote]
-async fn leader() -> Option<u64> {
-    member().leader().await
+/// Starts a member in each node, and makes a cluster of them.
+async fn form_cluster(nodes: &Nodes) -> peer::Result<Vec<Remote<Member>>> {
+    let members = nodes.hold_all((), start).await?;
+    let initialize = members[0].with(nodes.len() as u64, async |member, size| {
+        peer::ok(member.initialize(size).await?)
+    });
+    initialize.await?;
+    Ok(members)
 }
 
-#[remote]
-async fn read(key: String) -> Option<String> {
-    member().read(&key).await
+/// Waits until all members but the `killed` one follow the same leader, and returns its index.
+async fn wait_for_leader(members: &[Remote<Member>], killed: Option<usize>) -> peer::Result<usize> {
+    let survivors: Vec<_> = (0..members.len())
+        .filter(|index| Some(*index) != killed)
+        .map(|index| &members[index])
+        .collect();
+    let leader = survivors.agree(TIME_LIMIT, killed, live_leader).await?;
+    Ok(leader.expect("`agree` waits as long as a member answers `None`"))
 }
 
-/// Makes a cluster of the nodes of a test, and returns the index of its leader.
-async fn form_cluster(nodes: &Nodes) -> peer::Result<usize> {
-    // Raft needs all addresses before the first member starts.
-    let mut addresses = Vec::new();
-    for node in nodes.iter() {
-        addresses.push(node.addr(free_port()?));
-    }
-
-    for (id, node) in (0..).zip(nodes.iter()) {
-        node.call(join, (id, addresses.clone())).await?;
-    }
-    nodes[0].call(initialize, (nodes.len() as u64,)).await?;
-    wait_for_leader(nodes).await
-}
-
-/// Waits until all members that run follow the same leader, which also runs.
-async fn wait_for_leader(nodes: &Nodes) -> peer::Result<usize> {
-    Ok(peer::eventually(DEADLINE, || agreed_leader(nodes)).await?)
-}
-
-/// Asks each running member for its leader. If they do not agree on a running one, the error has
-/// their answers, and `eventually` shows it when it times out.
-async fn agreed_leader(nodes: &Nodes) -> Result<usize, String> {
-    let mut leaders = Vec::new();
-    for node in nodes.iter().filter(|node| is_running(node)) {
-        leaders.push(node.call(leader, ()).await.ok().flatten());
-    }
-
-    if let Some(&Some(id)) = leaders.first()
-        && leaders.iter().all(|other| *other == Some(id))
-        && is_running(&nodes[id as usize])
-    {
-        return Ok(id as usize);
-    }
-    Err(format!("the members follow {leaders:?}"))
-}
-
-fn is_running(node: &Peer) -> bool {
-    node.state() == PeerState::Running
-}
-
-#[peer_test(nodes = 3)]
+#[peer_test(nodes = 3, ports = ["raft"])]
 async fn a_killed_leader_is_replaced_and_no_write_is_lost(nodes: Nodes) -> peer::Result {
-    let first = form_cluster(&nodes).await?;
-    nodes[first]
-        .call(write, ("colour".into(), "blue".into()))
-        .await?;
+    let members = form_cluster(&nodes).await?;
+    let first = wait_for_leader(&members, None).await?;
+    let colour = ("colour".to_owned(), "blue".to_owned());
+    members[first].with_ref(colour, write).await?;
 
     nodes[first].kill().await?;
-    let second = wait_for_leader(&nodes).await?;
+    let second = wait_for_leader(&members, Some(first)).await?;
 
-    let colour = nodes[second].call(read, ("colour".into(),)).await?;
-    assert_eq!(colour.as_deref(), Some("blue"));
-    nodes[second]
-        .call(write, ("colour".into(), "green".into()))
-        .await?;
+    // When this write returns, the new leader has applied all earlier ones.
+    let shape = ("shape".to_owned(), "round".to_owned());
+    members[second].with_ref(shape, write).await?;
+    let read = members[second].with_ref((), async |member, ()| member.read("colour").await);
+    assert_eq!(read.await?.as_deref(), Some("blue"));
     Ok(())
 }
 
-#[peer_test(nodes = 3)]
+#[peer_test(nodes = 3, ports = ["raft"])]
 async fn a_paused_follower_catches_up(nodes: Nodes) -> peer::Result {
-    let leader = form_cluster(&nodes).await?;
+    let members = form_cluster(&nodes).await?;
+    let leader = wait_for_leader(&members, None).await?;
     let follower = &nodes[(leader + 1) % nodes.len()];
 
     follower.pause().await?;
     for n in 1..=100 {
-        nodes[leader]
-            .call(write, ("count".into(), n.to_string()))
-            .await?;
+        let count = ("count".to_owned(), n.to_string());
+        members[leader].with_ref(count, write).await?;
     }
     follower.resume().await?;
 
-    peer::eventually(DEADLINE, || async {
-        match follower.call(read, ("count".into(),)).await {
-            Ok(Some(count)) if count == "100" => Ok(()),
-            other => Err(format!("the follower has {other:?}")),
-        }
-    })
-    .await?;
+    let caught_up = members.agree(TIME_LIMIT, (), async |member, ()| {
+        member.read("count").await
+    });
+    assert_eq!(caught_up.await?.as_deref(), Some("100"));
     Ok(())
 }
 
-#[remote]
-async fn back_up(target: u64) -> peer::Result {
-    Ok(member().back_up(target).await?)
-}
-
-#[peer_test(nodes = 3)]
+#[peer_test(nodes = 3, ports = ["raft"])]
 async fn members_back_each_other_up(nodes: Nodes) -> peer::Result {
-    form_cluster(&nodes).await?;
-    tokio::try_join!(nodes[0].call(back_up, (1,)), nodes[1].call(back_up, (0,)))?;
+    let members = form_cluster(&nodes).await?;
+    wait_for_leader(&members, None).await?;
+
+    // Unlike `with_ref`, `with` runs on after a time-out, so a deadlock stays for the report.
+    tokio::try_join!(members[0].with(1, back_up), members[1].with(0, back_up))?;
     Ok(())
 }
