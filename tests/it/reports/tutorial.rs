@@ -4,8 +4,10 @@ use peer::prelude::*;
 use support::fixtures::cargo;
 use support::{Folder, run};
 
-/// Removes the numbers that differ between runs: times, and the count of attempts.
+/// Removes what differs between runs: times, the count of attempts, and the answer that the healthy
+/// node gives if it is asked before its thread has run.
 fn without_timing(line: &str) -> String {
+    let line = line.replace(" (earlier it answered false)", "");
     let is_timing = |word: &str| word.trim_end_matches('s').parse::<f64>().is_ok();
     let words: Vec<_> = line
         .split_whitespace()
