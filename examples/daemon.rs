@@ -1,7 +1,9 @@
 //! A tokio server that shuts down cleanly, with each of the ways in which a node can learn that it
 //! is stopped.
 //!
-//! The first argument chooses the way: `sigterm`, `stopping` or `hook`.
+//! The first argument chooses the way. Copy `sigterm`, with which a test runs the same shutdown as
+//! production. `stopping` is for a server that has no signal handler, and `hook` for one whose main
+//! loop cannot be interrupted.
 //!
 //! Run `cargo run --example daemon -- sigterm`, and end it with `kill` from another terminal.
 //! `tests/it/nodes/stop/graceful.rs` runs it as a node and stops it with `Shutdown::Graceful`,
@@ -17,7 +19,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 #[tokio::main]
 async fn main() -> io::Result<()> {
-    let node = peer::node::enter_booting();
+    let node = peer_node::enter_booting();
     let stop_method = std::env::args().nth(1).unwrap_or_default();
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     println!("listening on {}", listener.local_addr()?);
@@ -48,12 +50,12 @@ async fn main() -> io::Result<()> {
         "stopping" => {
             tokio::select! {
                 served = serve(&listener) => served?,
-                () = peer::node::stopping() => {}
+                () = peer_node::stopping() => {}
             }
         }
         // The node runs the hook when it stops, and then ends the process.
         "hook" => {
-            peer::node::on_stop(|| println!("flushed"));
+            peer_node::on_stop(|| println!("flushed"));
             serve(&listener).await?;
         }
         // The server does not handle the stop.

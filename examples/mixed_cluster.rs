@@ -7,8 +7,8 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::process::Command;
 use std::sync::{LazyLock, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use peer::erlang::{self, Atom, Erlang, NodeEvent};
 use peer::prelude::*;
@@ -40,7 +40,7 @@ fn record(item: String, sold: u32) {
 
 #[tokio::main]
 async fn main() -> peer::Result {
-    // This process becomes a node of the cluster. Other nodes can call its `#[remote]` functions.
+    // This process becomes a node of the cluster. Other nodes can call `stock` and `record`.
     let ledger = erlang::node().start().await?;
     println!("the ledger is this process: {}", ledger.name().as_str());
 
@@ -85,10 +85,10 @@ async fn main() -> peer::Result {
 async fn compile_shop() -> peer::Result<PathBuf> {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/mixed_cluster");
     let ebin = peer::priv_dir()?;
-    let elixirc =
-        ct_peer!({ program: "elixirc", args: ["-o", &ebin, &format!("{source}/shop.ex")] }).await?;
-    let reason = elixirc.gone().await;
-    assert_eq!(reason, Reason::Exited(0), "{:?}", elixirc.output());
+    let mut elixirc = Command::new("elixirc");
+    elixirc.arg("-o").arg(&ebin);
+    elixirc.arg(format!("{source}/shop.ex"));
+    peer::run(elixirc).await?;
 
     std::fs::copy(format!("{source}/shop.app"), ebin.join("shop.app"))?;
     Ok(ebin)

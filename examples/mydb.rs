@@ -34,7 +34,7 @@ fn divide(key: String, count: i64) -> i64 {
 
 /// Copies a row from another server of the cluster.
 #[remote(erlang = "mydb_admin")]
-async fn copy(from: String, key: String) -> peer::Result<i64> {
+async fn copy(from: String, key: String) -> peer_node::Result<i64> {
     let this_node = own_node().ok_or("this server is in no cluster")?;
     let value = this_node.call(&from, "mydb_admin", "get", &(&key,)).await?;
     put(key, value);

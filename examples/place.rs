@@ -13,11 +13,9 @@ use std::thread;
 use peer::prelude::*;
 
 /// Serves its log at `port`. The log is in the working directory, and each start adds a line to it.
-#[remote]
-fn serve(port: u16) -> Result<(), String> {
-    log_start(port).map_err(|error| error.to_string())?;
-    let listener =
-        TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|error| error.to_string())?;
+fn serve(port: u16) -> peer::Result {
+    log_start(port)?;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
 
     thread::spawn(move || {
         for mut client in listener.incoming().flatten() {
@@ -42,19 +40,18 @@ fn fetch_log(port: u16) -> std::io::Result<String> {
 
 #[tokio::main]
 async fn main() -> peer::Result {
-    println!("directory: {}", peer::priv_dir()?.display());
+    println!("directory: {}", priv_dir()?.display());
 
-    let port = peer::free_port()?;
+    let port = free_port()?;
     let server = ct_peer!({ own_dir: true }).await?;
-    // The first `?` is for the call, and the second for the result of `serve`.
-    server.call(serve, (port,)).await??;
+    server.call(serve, (port,)).await?;
     print!("{}", fetch_log(port)?);
 
     server.kill().await?;
     println!("killed");
 
     server.restart().await?;
-    server.call(serve, (port,)).await??;
+    server.call(serve, (port,)).await?;
     print!("{}", fetch_log(port)?);
 
     server.stop().await?;

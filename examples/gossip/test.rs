@@ -66,7 +66,7 @@ async fn a_killed_member_comes_back(nodes: Nodes) -> peer::Result {
 #[peer_test(weight = 4, timetrap = "2m")]
 async fn both_sides_see_a_partition_and_its_healing() -> peer::Result {
     let net = match peer::Net::create().await {
-        Err(error) if error.is_not_available() => skip(error.to_string()),
+        Err(error) if error.kind() == peer::ErrorKind::NotAvailable => skip(error.to_string()),
         result => result?,
     };
     let nodes = peer::cluster(4, ["gossip"], |_| Ok(StartOptions::new())).await?;

@@ -10,16 +10,12 @@ fn arguments(node: &peer::Member) -> Vec<String> {
     let mut arguments = vec![
         "serve".to_owned(),
         node.rank().to_string(),
-        address(node, "client"),
+        node.addr_of("client").to_string(),
     ];
     for member in node.all() {
-        arguments.push(address(&member, "raft"));
+        arguments.push(member.addr_of("raft").to_string());
     }
     arguments
-}
-
-fn address(node: &peer::Member, port_name: &str) -> String {
-    format!("127.0.0.1:{}", node.port(port_name))
 }
 
 #[peer_test(nodes = 3, disks, strict, program = |_| std::env::var("STORE")?,

@@ -6,7 +6,6 @@ use peer::prelude::*;
 
 static REQUESTS: AtomicU64 = AtomicU64::new(0);
 
-#[remote]
 fn count() -> u64 {
     REQUESTS.fetch_add(1, Ordering::Relaxed) + 1
 }
@@ -25,7 +24,6 @@ async fn a_pause_keeps_memory_and_a_kill_does_not(nodes: Nodes) -> peer::Result 
     Ok(())
 }
 
-#[remote]
 fn give_up() {
     peer::node::halt(3)
 }

@@ -5,7 +5,6 @@ use std::process::Command;
 
 use peer::prelude::*;
 
-#[remote]
 fn listen_and_start_helper(port: u16) -> peer::Result {
     let listener = TcpListener::bind(("127.0.0.1", port))?;
     Command::new("sleep").arg("1000").spawn()?;

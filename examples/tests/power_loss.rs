@@ -4,7 +4,6 @@ use std::fs::{self, File};
 
 use peer::prelude::*;
 
-#[remote]
 fn vote(candidate: String) -> peer::Result {
     fs::write("vote.new", candidate)?;
     File::open("vote.new")?.sync_all()?;

@@ -16,9 +16,12 @@ use peer::prelude::*;
 async fn three_members_form_a_cluster(nodes: Nodes) -> peer::Result {
     let members = nodes
         .iter()
-        .map(|node| format!("127.0.0.1:{}", node.port("db")));
-    ct_peer!({ program: ("redis-cli", ["--cluster-yes", "--cluster", "create"]), args: members })
-        .await?;
+        .map(|node| node.addr(node.port("db")).to_string());
+    let create = StartOptions::new()
+        .program(("redis-cli", ["--cluster-yes", "--cluster", "create"]))
+        .args(members);
+    peer::run(create).await?;
+
     for node in &nodes {
         node.wait_for_line("Cluster state changed: ok")
             .timeout(Duration::from_secs(30))

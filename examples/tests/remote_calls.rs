@@ -2,7 +2,6 @@
 
 use peer::prelude::*;
 
-#[remote]
 fn divide(a: i32, b: i32) -> i32 {
     a / b
 }
@@ -15,11 +14,10 @@ async fn nodes_answer_calls(nodes: Nodes) -> peer::Result {
 
     let extra = ct_peer!({ env: [("RUST_LOG", "debug")] }).await?;
     let error = extra.call(divide, (1, 0)).await.unwrap_err();
-    assert!(error.is_panic());
+    assert_eq!(error.kind(), peer::ErrorKind::Panic);
     Ok(())
 }
 
-#[remote]
 fn leader() -> Option<u32> {
     Some(1) // ask your library here
 }
@@ -34,7 +32,6 @@ async fn the_survivors_know_the_leader(nodes: Nodes) -> peer::Result {
     Ok(())
 }
 
-#[remote]
 async fn echo() -> peer::Result {
     let text = mailbox::<String>("inbox").recv().await?;
     peer::node::origin()

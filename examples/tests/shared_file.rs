@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::path::PathBuf;
 
+use peer::ErrorKind;
 use peer::prelude::*;
 
 /// The library under test: a lock that exists as long as its file does.
@@ -25,7 +26,7 @@ async fn only_one_process_has_the_lock(nodes: Nodes) -> peer::Result {
 
     let first = nodes[0].hold(path.clone(), lock).await?;
     let refused = nodes[1].hold(path.clone(), lock).await;
-    assert!(refused.unwrap_err().is_returned());
+    assert_eq!(refused.unwrap_err().kind(), ErrorKind::Returned);
 
     drop(first);
     let locks = nodes
@@ -33,7 +34,7 @@ async fn only_one_process_has_the_lock(nodes: Nodes) -> peer::Result {
         .await;
     assert_eq!(locks.iter().flatten().count(), 1);
     let mut errors = locks.iter().filter_map(|lock| lock.as_ref().err());
-    assert!(errors.all(peer::Error::is_returned));
+    assert!(errors.all(|error| error.kind() == ErrorKind::Returned));
     Ok(())
 }
 
@@ -49,9 +50,9 @@ async fn a_kill_leaves_the_lock_behind(nodes: Nodes) -> peer::Result {
     });
     let working = work.begin().await?;
     nodes[0].kill().await?;
-    assert!(working.await.unwrap_err().is_noconnection());
+    assert_eq!(working.await.unwrap_err().kind(), ErrorKind::NoConnection);
 
     let refused = nodes[1].hold(path, lock).await;
-    assert!(refused.unwrap_err().is_returned());
+    assert_eq!(refused.unwrap_err().kind(), ErrorKind::Returned);
     Ok(())
 }

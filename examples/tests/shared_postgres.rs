@@ -1,4 +1,5 @@
-//! Gives each test a fresh database. The whole run shares one PostgreSQL, also under nextest.
+//! Gives each test of an existing suite a fresh database, and leaves the tests as they are. The
+//! whole run shares one PostgreSQL, also under nextest.
 //!
 //! Needs the feature `servers`, PostgreSQL, and `tokio` with the feature `macros`.
 

@@ -19,8 +19,8 @@ fn ask(port: u16, line: &str) -> std::io::Result<String> {
 
 #[peer_test]
 async fn a_client_writes_a_row() -> peer::Result {
-    let port = peer::free_port()?;
-    let file = peer::priv_dir()?.join("rows.txt");
+    let port = free_port()?;
+    let file = priv_dir()?.join("rows.txt");
     let server =
         ct_peer!({ exec: env!("CARGO_BIN_EXE_kv"), args: ["--port", port, "--file", file] })
             .await?;
@@ -33,8 +33,8 @@ async fn a_client_writes_a_row() -> peer::Result {
 
 #[peer_test]
 async fn a_value_survives_a_restart() -> peer::Result {
-    let port = peer::free_port()?;
-    let file = peer::priv_dir()?.join("rows.txt");
+    let port = free_port()?;
+    let file = priv_dir()?.join("rows.txt");
     let server = ct_peer!({
         exec: env!("CARGO_BIN_EXE_kv"),
         args: ["--port", port, "--file", file],

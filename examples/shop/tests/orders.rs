@@ -3,14 +3,14 @@ mod common;
 
 use peer::prelude::*;
 
-#[tokio::test] // or #[peer_test]
+#[peer_test]
 async fn the_shop_stores_an_order() -> peer::Result {
     let postgres = peer::servers::postgres().migrate_with(common::migrate);
     let db = postgres.database().await?; // a fresh database
 
     let port = free_port()?;
     ct_peer!({
-        program: peer::cargo_bin("shop")?, // your service
+        program: env!("CARGO_BIN_EXE_shop"), // your service
         args: [port],
         env: [("DATABASE_URL", db.url())],
         ready: Ready::Tcp(port),
