@@ -147,7 +147,7 @@ pub(crate) fn targets_missing_from_ci() -> Violations {
     violations
 }
 
-fn tutorial_pages() -> Vec<Source> {
+pub(crate) fn tutorial_pages() -> Vec<Source> {
     let summary = read(&format!("{PAGES}SUMMARY.md")).text;
     let part = summary
         .split("\n# ")
@@ -169,6 +169,6 @@ fn is_quoted_from(files: &[Source], block: &CodeBlock) -> bool {
         .any(|file| unindented(&file.text).contains(&code))
 }
 
-fn read(path: &str) -> Source {
+pub(crate) fn read(path: &str) -> Source {
     Source::read(path).unwrap_or_else(|| panic!("{path} cannot be read"))
 }

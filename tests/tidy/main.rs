@@ -15,6 +15,7 @@ mod package;
 mod procfs;
 mod servers;
 mod source;
+mod superseded;
 mod variables;
 
 #[test]
@@ -75,6 +76,11 @@ fn the_tests_in_doc_tests_are_compiled() {
 #[test]
 fn the_tests_of_the_readme_and_the_tutorial_run() {
     examples::tutorial_tests_that_never_run().none();
+}
+
+#[test]
+fn the_readme_the_tutorial_and_the_examples_use_nothing_superseded() {
+    superseded::items_in_teaching_texts().none();
 }
 
 #[test]
