@@ -4,14 +4,15 @@
 //! the working directory, so it must run in the directory of the tested package.
 
 use std::cmp::Reverse;
+use std::fmt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Output};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::blocking;
-use super::error::{ErrorKind, Result};
+use super::error::{Error, ErrorKind, Result, print_note};
 use super::versions::{Versions, parse_major_version};
 
 /// The directories that are searched for every product, after its own.
@@ -66,6 +67,28 @@ pub(super) struct ChosenProgram {
     pub(super) full_version: String,
 }
 
+/// Why a program was not chosen.
+enum Rejection {
+    Broken(Error),
+    NoVersion,
+    OtherVersion(u32),
+    UnresolvedShim,
+}
+
+/// Completes a sentence that begins with the path of the program.
+impl fmt::Display for Rejection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Broken(error) => write!(f, "does not work: {error}"),
+            Self::NoVersion => f.write_str("prints no version"),
+            Self::OtherVersion(major) => write!(f, "has version {major}"),
+            Self::UnresolvedShim => {
+                f.write_str("is a shim, and the program behind it was not found")
+            }
+        }
+    }
+}
+
 /// Returns what a user types to run `program`: its name if `PATH` has such a program, because that
 /// also works on another machine, and otherwise its quoted path.
 pub(super) fn shell_command(program: &Path) -> String {
@@ -118,14 +141,21 @@ impl ServerProduct {
         package: &Path,
         help: &str,
     ) -> Result<ChosenProgram> {
-        let mut others = String::new();
+        let mut rejected = Vec::new();
         for program in &programs {
             match self.check_program(program, versions, &programs, package) {
-                Ok(chosen) => return Ok(chosen),
-                Err(problem) => others += &format!("\n`{}` {problem}", program.display()),
+                Ok(chosen) => {
+                    self.note_ignored_shim(&rejected, &chosen);
+                    return Ok(chosen);
+                }
+                Err(rejection) => rejected.push((program.as_path(), rejection)),
             }
         }
 
+        let mut others = String::new();
+        for (program, rejection) in &rejected {
+            others += &format!("\n`{}` {rejection}", program.display());
+        }
         let Self {
             name, bin_variable, ..
         } = self;
@@ -140,6 +170,23 @@ impl ServerProduct {
         )))
     }
 
+    /// Says if the tests get another version than the one that a version manager selects.
+    fn note_ignored_shim(&self, rejected: &[(&Path, Rejection)], chosen: &ChosenProgram) {
+        let shim = rejected
+            .iter()
+            .find(|(_, rejection)| matches!(rejection, Rejection::UnresolvedShim));
+        if let Some((shim, rejection)) = shim {
+            print_note(format!(
+                "`{}` {rejection}, so the tests use `{}` (version {}); to use the version of the \
+                 shim, set `{}` to the directory of its real programs",
+                shim.display(),
+                chosen.program.path.display(),
+                chosen.major,
+                self.bin_variable
+            ));
+        }
+    }
+
     /// Accepts `program`, or says what is wrong with it.
     fn check_program(
         &self,
@@ -147,17 +194,16 @@ impl ServerProduct {
         versions: Versions,
         others: &[PathBuf],
         package: &Path,
-    ) -> Result<ChosenProgram, String> {
-        let full_version =
-            version_in(package, program).map_err(|error| format!("does not work: {error}"))?;
-        let major = parse_major_version(&full_version).ok_or("prints no version")?;
+    ) -> Result<ChosenProgram, Rejection> {
+        let full_version = version_in(package, program).map_err(Rejection::Broken)?;
+        let major = parse_major_version(&full_version).ok_or(Rejection::NoVersion)?;
         if !versions.contains(major) {
-            return Err(format!("has version {major}"));
+            return Err(Rejection::OtherVersion(major));
         }
 
         let program = self
             .independent_of_directory(program, &full_version, others, package)
-            .ok_or("is a shim, and the program behind it was not found")?;
+            .ok_or(Rejection::UnresolvedShim)?;
         Ok(ChosenProgram {
             program,
             major,
@@ -216,10 +262,14 @@ pub(super) fn output_in_directory(
     mut command: Command,
     argument: &str,
 ) -> Result<String> {
-    command
-        .arg(argument)
-        .current_dir(directory)
-        .env("LC_ALL", "C");
+    command.arg(argument);
+    let output = run_in_directory(directory, command)?;
+    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
+
+/// Runs a tethered command that must succeed. It blocks, so only shared functions call it.
+pub(super) fn run_in_directory(directory: &Path, mut command: Command) -> Result<Output> {
+    command.current_dir(directory).env("LC_ALL", "C");
     let output = crate::block_on(blocking::run_to_end(
         command,
         Vec::new(),
@@ -232,7 +282,7 @@ pub(super) fn output_in_directory(
             output.status
         )));
     }
-    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    Ok(output)
 }
 
 /// Returns a tethered command for a standard tool, which the test's `PATH` may lack.

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use crate::servers::blocking::tethered_command;
 use crate::servers::error::{Error, ErrorKind, WithKind};
 use crate::servers::programs::{
-    ProgramWithArgs, ServerProduct, output_in_directory, output_of, package_directory, system_tool,
-    version_in,
+    ProgramWithArgs, ServerProduct, output_in_directory, output_of, package_directory,
+    run_in_directory, system_tool, version_in,
 };
 use crate::servers::versions::Versions;
 use crate::{EnvValue, StartOptions};
@@ -85,13 +85,43 @@ pub(super) fn postgres_variables() -> impl Iterator<Item = OsString> {
         .filter(|name| name.as_encoded_bytes().starts_with(b"PG"))
 }
 
-/// Asks the shim of `pg_config` for the directory of the real programs.
+/// Asks the shims beside `shim` for the directory of the real programs.
 fn resolve_shim(shim: &Path, package: &Path) -> Option<ProgramWithArgs> {
+    let version = version_in(package, shim).ok()?;
+    let real_program = |directory: String| {
+        let program = Path::new(&directory).join(shim.file_name()?);
+        let is_same = version_in(package, &program).ok()? == version;
+        is_same.then(|| program.into())
+    };
+    directory_from_pg_config(shim, package)
+        .and_then(real_program)
+        .or_else(|| directory_from_initdb(shim, package).and_then(real_program))
+}
+
+fn directory_from_pg_config(shim: &Path, package: &Path) -> Option<String> {
     let pg_config = tethered_command(shim.with_file_name("pg_config"));
-    let directory = output_in_directory(package, pg_config, "--bindir").ok()?;
-    let program = Path::new(&directory).join(shim.file_name()?);
-    let is_same = version_in(package, &program).ok()? == version_in(package, shim).ok()?;
-    is_same.then(|| program.into())
+    output_in_directory(package, pg_config, "--bindir").ok()
+}
+
+/// This also works without `pg_config`, which some packages count among their development files.
+fn directory_from_initdb(shim: &Path, package: &Path) -> Option<String> {
+    let initdb = shim.with_file_name("initdb");
+    let mut command = if rustix::process::geteuid().is_root() {
+        // `initdb` refuses root, and another user may be unable to read the shim.
+        let mut unshare = tethered_command("unshare");
+        unshare.args(UNSHARE_ARGUMENTS).arg(initdb);
+        unshare
+    } else {
+        tethered_command(initdb)
+    };
+    // With `--show`, it requires a data directory, but does not create it.
+    command.args(["--show", "--pgdata=/nonexistent"]);
+
+    let output = run_in_directory(package, command).ok()?;
+    String::from_utf8_lossy(&output.stderr)
+        .lines()
+        .find_map(|line| line.strip_prefix("PGPATH="))
+        .map(str::to_owned)
 }
 
 pub(super) async fn find_postgres(versions: Versions) -> Result<PostgresInstallation, Error> {
