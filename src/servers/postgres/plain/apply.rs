@@ -96,14 +96,27 @@ impl<'a> SqlFileRunner<'a> {
 
         let read = |name| self.read(&directory.join(name));
         let files = names.iter().map(read).collect::<Result<Vec<_>>>()?;
-        let loses_search_path = |pair: &&[SqlFile]| {
-            pair[0].properties.sets_search_path && !pair[1].properties.sets_search_path
-        };
-        if let Some([file, _]) = files.windows(2).find(loses_search_path) {
-            let difference = "its `search_path` ends with the file, although a tool may keep it";
-            self.note_difference_to_tool(&file.path, difference);
-        }
+        self.note_lost_session_states(&files);
         Ok(files)
+    }
+
+    /// For each state of a session, names the first file that leaves it changed for a next file
+    /// which does not set it again. A tool may run both files in one session.
+    fn note_lost_session_states(&self, files: &[SqlFile]) {
+        let mut noted = Vec::new();
+        for [file, next] in files.array_windows() {
+            for state in &file.properties.leaves_changed {
+                if next.properties.leaves_changed.contains(state) || noted.contains(state) {
+                    continue;
+                }
+                noted.push(*state);
+
+                let name = state.name();
+                let difference =
+                    format!("its `{name}` ends with the file, although a tool may keep it");
+                self.note_difference_to_tool(&file.path, &difference);
+            }
+        }
     }
 
     fn read(&self, path: &Path) -> Result<SqlFile> {

@@ -16,7 +16,26 @@ pub(super) struct ScriptProperties {
     /// Whether the file may leave something in `psql` or in the session that `DISCARD ALL` does
     /// not remove, or may need a session that is new.
     pub(super) needs_own_process: bool,
-    pub(super) sets_search_path: bool,
+    /// What the file has changed in its session, and has not reset by its end.
+    pub(super) leaves_changed: Vec<SessionState>,
+}
+
+/// A state of the session that decides where the next statement creates an object, or who owns it.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum SessionState {
+    SearchPath,
+    Role,
+    SessionUser,
+}
+
+impl SessionState {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::SearchPath => "search_path",
+            Self::Role => "SET ROLE",
+            Self::SessionUser => "SET SESSION AUTHORIZATION",
+        }
+    }
 }
 
 /// `sql` must be in lower case. `is_marked_elsewhere` says that another file turns its transaction
@@ -41,6 +60,11 @@ pub(super) fn analyze_script(sql: &str, is_marked_elsewhere: bool) -> ScriptProp
         && !any(|it| it.words[0] == "commit")
         && has_commit(sql);
 
+    let mut leaves_changed = Vec::from_iter(changed_identity(&outline.statements));
+    if leaves_search_path(sql, &outline.statements) {
+        leaves_changed.push(SessionState::SearchPath);
+    }
+
     ScriptProperties {
         in_transaction,
         fails_in_its_tool: !in_transaction
@@ -50,7 +74,7 @@ pub(super) fn analyze_script(sql: &str, is_marked_elsewhere: bool) -> ScriptProp
             || any(needs_own_process)
             || may_define_a_parameter(sql)
             || sql.contains("standard_conforming_strings"),
-        sets_search_path: leaves_search_path(sql, &outline.statements),
+        leaves_changed,
     }
 }
 
@@ -104,6 +128,35 @@ fn leaves_search_path(sql: &str, statements: &[StatementOutline<'_>]) -> bool {
         }
     }
     false
+}
+
+/// Returns what makes the session act as another user than that of its login at the end of the
+/// file. `RESET ALL` undoes neither statement.
+fn changed_identity(statements: &[StatementOutline<'_>]) -> Option<SessionState> {
+    let mut has_role = false;
+    let mut has_session_user = false;
+    for statement in statements {
+        match statement.words[..] {
+            ["reset", "role"] => has_role = false,
+            ["set", "role", ..] | ["set", "session", "role", ..] => {
+                has_role = !matches!(statement.words.last(), Some(&("none" | "default")));
+            }
+            ["reset", "session", "authorization"]
+            | ["set", "session", "authorization", "default"]
+            | ["discard", "all"] => {
+                has_role = false;
+                has_session_user = false;
+            }
+            ["set", "session", "authorization", ..] => has_session_user = true,
+            _ => {}
+        }
+    }
+
+    if has_session_user {
+        Some(SessionState::SessionUser)
+    } else {
+        has_role.then_some(SessionState::Role)
+    }
 }
 
 /// A word of the file, which may also be inside a quote, such as the body of a `DO`.
@@ -230,11 +283,34 @@ mod tests {
             ("set search_path = public", false),
             ("set local search_path = app", false),
         ] {
-            assert_eq!(
-                analyze_script(sql, false).sets_search_path,
-                is_left,
-                "{sql}"
-            );
+            let changed = analyze_script(sql, false).leaves_changed;
+            assert_eq!(changed == [SessionState::SearchPath], is_left, "{sql}");
+        }
+    }
+
+    #[test]
+    fn only_the_last_identity_counts() {
+        use SessionState::{Role, SessionUser};
+
+        for (sql, expected) in [
+            ("set role app; a", Some(Role)),
+            ("set session role \"app\"; reset all", Some(Role)),
+            ("set role app; reset role", None),
+            ("set role app; set role to none", None),
+            ("set local role app", None),
+            ("update users set role = 'admin'", None),
+            (
+                "set session authorization 'a'; reset role",
+                Some(SessionUser),
+            ),
+            (
+                "set session authorization a; reset session authorization",
+                None,
+            ),
+            ("set role a; set session authorization default", None),
+        ] {
+            let changed = analyze_script(sql, false).leaves_changed;
+            assert_eq!(changed, expected.as_slice(), "{sql}");
         }
     }
 

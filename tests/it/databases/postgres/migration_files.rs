@@ -137,6 +137,7 @@ async fn each_difference_to_a_tool_gets_one_line() {
             &format!("-- no-transaction\n{CREATE_INDEX}{CREATE_INDEX}"),
         ),
         ("3_a.sql", "SET search_path = app, public"),
+        ("4_a.sql", "SET ROLE pg_monitor"),
         ("seed.sql", "ALTER DATABASE postgres SET timezone = 'CET'"),
     ];
     let ran = run_with_migrations(&files, "CREATE TABLE _sqlx_migrations ()").passed();
@@ -145,13 +146,14 @@ async fn each_difference_to_a_tool_gets_one_line() {
         "2_a.sql`: it cannot",
         "2_b.sql`: it cannot",
         "equal versions",
-        "`search_path`",
+        "3_a.sql`: its `search_path`",
+        "4_a.sql`: its `SET ROLE`",
         "`seed.sql`",
         "`_sqlx_migrations`",
     ] {
         assert_has_line(&ran.text(), &[hint, "`migrate_with`"]);
     }
-    assert_eq!(ran.text().matches("`migrate_with`").count(), 6);
+    assert_eq!(ran.text().matches("`migrate_with`").count(), 7);
     ran.says(&["of the database `postgres`, which the tests do not use"]);
 }
 
@@ -162,6 +164,7 @@ async fn a_folder_that_follows_its_tool_gets_no_line() {
             "2024-01-01-120000_a/up.sql",
             &*format!("-- Down migration:\n-- DROP TABLE t;\n{CREATE_TABLE}"),
         ),
+        ("2024-01-02_a/up.sql", "SET ROLE pg_monitor; RESET ROLE"),
         ("2024-02-01_b/up.sql", CREATE_INDEX),
         ("2024-02-01_b/metadata.toml", "run_in_transaction = false"),
     ];
