@@ -29,7 +29,12 @@ pub fn postgres() -> Postgres {
 /// # The programs
 /// `PEER_POSTGRES_BIN` names the directory with `postgres`, `initdb` and `psql`. Without it, the
 /// first installation with the right [`version`](Self::version) is used: from `PATH`, and then from
-/// the usual places of Debian, Fedora, Homebrew, Postgres.app and conda.
+/// the usual places of Debian, Fedora, Homebrew, Postgres.app and conda. Only the programs of
+/// Debian and conda have been tested.
+///
+/// The shim of a version manager, such as asdf or mise, selects its version in the directory of the
+/// package. `peer` asks the shim of `pg_config` or of `initdb` for the real programs. If neither
+/// answers, it takes the next installation, and a line on standard error says so.
 ///
 /// Under root, the server runs as the user `postgres`, or else as `nobody`. If that user cannot
 /// reach the programs, the server runs in a user namespace instead, which needs `unshare`.
@@ -60,6 +65,9 @@ pub fn postgres() -> Postgres {
 /// needs only `psql`. The URL's user needs `CREATEDB`. `version` is checked, and `setting` and
 /// `files` are refused. To end the connections of other roles, the user needs `pg_signal_backend`;
 /// otherwise a database with such a connection stays. A run keeps two to five connections open.
+///
+/// `peer` sees neither the log nor the processes of that server. So reports lack its messages, and
+/// its crash fails only the tests that notice it themselves.
 ///
 /// The URL means what it means to `psql`, with all of libpq's variables and files. The exceptions
 /// are that the database defaults to `postgres`, that the client encoding is always UTF-8, and that
@@ -210,9 +218,13 @@ impl Postgres {
     ///
     /// Where a tool may do something else, a line on standard error says so. It fails no test, not
     /// even a strict one. Such cases are a second attempt, equal versions, a stray file, a lone
-    /// down marker that hides SQL, a `search_path` that the next file lacks, and a table of
-    /// versions that appears during a test. With [`start`](Self::start), only a failed test is
-    /// checked for that table.
+    /// down marker that hides SQL, a `search_path` or a `SET ROLE` that the next file lacks, and a
+    /// table of versions that appears during a test. With [`start`](Self::start), only a failed
+    /// test is checked for that table.
+    ///
+    /// **A file can still pass here without such a line, and fail in its tool.** An example is a
+    /// file with `-- no-transaction` that adds a value to an enum and then uses it. sqlx sends that
+    /// file as one query, which the server refuses.
     pub fn migrations(mut self, path: impl Into<PathBuf>) -> Self {
         self.steps.push(StepAction::Migrations(vec![path.into()]));
         self
@@ -255,7 +267,8 @@ impl Postgres {
     /// The policies of a table apply to its owner only after `FORCE ROW LEVEL SECURITY`. With or
     /// without this option, a line on standard error names the tables whose policies do not apply
     /// to the test. `peer` looks for them after the steps. If there are no steps, it looks when a
-    /// test with a [`database`](Self::database) has passed. The line fails no test.
+    /// test with a [`database`](Self::database) has passed. The line fails no test. `peer` does not
+    /// notice a view or a `SECURITY DEFINER` function that bypasses a policy.
     ///
     /// # On an existing server
     /// If the role is missing, the user of `PEER_POSTGRES_URL` creates it, and so needs

@@ -40,6 +40,9 @@ const DROP_TIMEOUT: Duration = Duration::from_secs(60);
 /// There is no dump if it would exceed 16 MiB or 5 s, if a table has an exclusive lock or hides
 /// rows from the user, or if the `pg_dump` beside `psql` is missing or older than the server. The
 /// report then says why. A database from a shared function or from another test is never dumped.
+///
+/// The run also keeps the directory of its server, which takes 40 MB or more, for as long as it
+/// keeps its bundles.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Database {
     server: ServerAdmin,

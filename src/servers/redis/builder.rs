@@ -46,7 +46,10 @@ pub fn redis() -> Redis {
 /// The options of a Redis or Valkey database or server, from [`redis`].
 ///
 /// `PEER_REDIS_BIN` names the directory with `redis-server` or `valkey-server`. Without it, they
-/// are searched in `PATH`, and in the usual places of Linux, Homebrew and conda.
+/// are searched in `PATH`, and in the usual places of Linux, Homebrew and conda. Only the programs
+/// of Debian and conda have been tested.
+///
+/// The bundle of a failed test has no dump of the keys.
 ///
 /// # Who can reach it
 /// The server listens on 127.0.0.1, and on its address in the test's network. By default, it has no
@@ -73,7 +76,8 @@ pub fn redis() -> Redis {
 /// in the temporary directory. That file stays there afterwards.
 ///
 /// Channels, scripts and `FLUSHALL` are not isolated there. `version` is checked. `setting`,
-/// `options`, TLS and clusters are refused.
+/// `options`, TLS and clusters are refused. `peer` sees neither the log nor the process of that
+/// server, so its crash fails only the tests that notice it themselves.
 ///
 /// ## What is flushed
 /// A test flushes its database when it ends, also after a failure. Its proof of ownership is that
@@ -101,6 +105,9 @@ pub fn redis() -> Redis {
 /// test runs. If no database can become free, the test fails at once. The error says why each
 /// database is unavailable, and has the command that frees one. It never offers a database whose
 /// test still holds the lock file. While the server is at its `maxmemory`, no database is free.
+///
+/// Tests that each hold one database and ask for a second one can take all databases, and then wait
+/// for each other for those ten minutes. Give the server enough `databases` for all of them.
 ///
 /// ## Permissions
 /// The user of the URL needs the channels `peer:lease:*`, and the commands `PING`, `SELECT`,
