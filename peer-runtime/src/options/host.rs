@@ -25,6 +25,9 @@ const TIMEOUT_VARIABLE: &str = "PEER_HOST_TIMEOUT";
 /// processes of the peer end when the test ends, when the origin dies, or when the connection to
 /// the host is lost.
 ///
+/// The host needs Linux and the processor architecture of this machine. Except in Docker and
+/// Podman, it also needs `sh` and the usual commands. BusyBox is enough.
+///
 /// The origin reaches the host through a *launcher*: `ssh`, `docker`, `podman`, `srun` or
 /// `kubectl`. The launcher must be installed on this machine. Its usual configuration applies, such
 /// as an SSH agent or a Kubernetes context.
@@ -33,15 +36,12 @@ const TIMEOUT_VARIABLE: &str = "PEER_HOST_TIMEOUT";
 ///
 /// ```test_harness,no_run
 /// use peer::prelude::*;
-/// #[remote]
-/// fn host() -> Option<String> {
-///     std::fs::read_to_string("/etc/hostname").ok()
-/// }
 ///
 /// #[peer_test]
 /// async fn a_node_runs_on_db1() -> peer::Result {
 ///     let peer = ct_peer!({ on: Host::ssh("admin@db1.test") }).await?;
-///     println!("{:?}", peer.call(host, ()).await?);
+///     let read_name = || std::fs::read_to_string("/etc/hostname").ok();
+///     println!("{:?}", peer.call(read_name, ()).await?);
 ///     Ok(())
 /// }
 /// ```
@@ -72,6 +72,11 @@ const TIMEOUT_VARIABLE: &str = "PEER_HOST_TIMEOUT";
 /// lets the containers reach the peers on this machine through Docker's bridge. For those peers,
 /// `Ready::Tcp` still connects to `127.0.0.1`, so write `Ready::TcpAt(peer::node::ip(), port)`.
 ///
+/// `peer` forwards no ports. So the test may be unable to reach a peer behind a jump host or NAT,
+/// in a pod network, in a rootless container or in Docker Desktop. Connect from a call in a node on
+/// that host instead. Call `free_port` there, too, because it leases a port of the machine on which
+/// it runs.
+///
 /// The report of a failed test has a line `network:` for each node that loopback does not reach. A
 /// call to such a node that times out has the same hint.
 ///
@@ -97,7 +102,8 @@ const TIMEOUT_VARIABLE: &str = "PEER_HOST_TIMEOUT";
 /// A network can fail without an error. Both sides notice this within 20 s. The host ends the peer
 /// and its descendants. In the test, the peer is down with
 /// [`Reason::HostLost`](crate::Reason::HostLost), and calls to it fail. `stop` and `kill` fail,
-/// too, because the peer may still run.
+/// too, because the peer may still run. The same happens if the origin is suspended for more than
+/// 15 s, as by Ctrl-Z.
 ///
 /// # If a removal fails
 ///
@@ -152,9 +158,9 @@ impl Host {
     /// or `off`.
     ///
     /// This is the default for a node that runs the test executable. A peer with `exec`, `program`,
-    /// `erlang`, a disk, a network, `detached: false` or `Connection::Distribution` stays on this
-    /// machine by default. Pass `Host::placed()` to the option `on` to let your own server or
-    /// program follow the variable, too.
+    /// `erlang`, a disk, a clock, a network, `own_tmp`, `keep_children`, `user`, `detached: false`
+    /// or `Connection::Distribution` stays on this machine by default. Pass `Host::placed()` to the
+    /// option `on` to let your own server or program follow the variable, too.
     ///
     /// The variable is a list such as `ssh:db1,db2,here`. An entry without a kind has the kind of
     /// the previous entry, and a kind such as `ssh` can have any letter case. Each process begins
@@ -205,7 +211,8 @@ impl Host {
     /// - Each new copy removes the copies that were unused for a week, and the oldest ones beyond
     ///   2 GiB. A copy stays while a test runs from it, and for ten minutes after any machine has
     ///   used it, so machines can share a home directory. Only folders with the mark of `peer` are
-    ///   removed, and only if the host has `flock`.
+    ///   removed. A host without `flock` never removes a copy. If machines share the cache but not
+    ///   its locks, a test that is suspended for ten minutes can lose its copy.
     /// - The directories of tests are in `/tmp`, or in `TMPDIR`. If that file system is `noexec`,
     ///   your own server runs from the cache.
     /// - A directory is removed when its test ends, except for the `own_dir` of a failed test. If
@@ -221,6 +228,9 @@ impl Host {
     /// The image needs only the programs and files that your test uses. It needs no C library,
     /// because `peer` mounts the test executable with its libraries.
     /// `tar c --files-from /dev/null | docker import - empty` creates an empty image.
+    ///
+    /// For that mount, the Docker daemon must see the files of this machine. It usually does not if
+    /// the tests themselves run in a container.
     ///
     /// The user, the variables and the volumes of the image apply. Its `ENTRYPOINT` and `CMD` do
     /// not run: name such a script in the option `program`. If the container exceeds its
