@@ -52,7 +52,7 @@
 //! ```
 //!
 //! # What tracing changes
-//! `docs/src/limitations.md` lists the main effects. These are the details:
+//! `docs/src/processes.md` lists the main effects. These are the details:
 //!
 //! | subject | under tracing |
 //! |---|---|
