@@ -321,7 +321,7 @@ impl StartOptions {
     /// # The build
     /// `exec` names a binary of any package in the workspace. The build repeats the `--release` and
     /// `--target` of the test, and its result is kept in `target/peer-releases`. Reports show the
-    /// release of each node.
+    /// release of each node. The build needs the programs `git`, `flock` and `sha256sum`.
     ///
     /// Cargo runs in a temporary checkout with submodules, in `~/.cache/peer-releases` or below
     /// `XDG_CACHE_HOME`. A `path` dependency outside the repository is used as it is at that time:
