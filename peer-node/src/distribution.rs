@@ -11,6 +11,7 @@
 //! This is a module and not a crate, because it returns this crate's `Error`, runs on the I/O
 //! thread, and serves the node's remote functions.
 
+mod background_sends;
 mod built_in;
 mod call;
 mod connect;
@@ -28,6 +29,7 @@ mod node;
 mod node_handle;
 mod node_monitor;
 mod node_options;
+mod ping;
 mod process;
 mod process_table;
 mod remote_nodes;

@@ -13,6 +13,7 @@ use super::encoded::{atom, list, term, tuple};
 use super::functions::{RpcCall, RpcHandler, RpcOutcome, RpcResponder, read_call, rpc_reply};
 use super::gen_server::{Caller, GenServerRequest, split_tagged_tuple};
 use super::local_node::LocalNode;
+use super::ping::ping;
 use super::process_table::{InboxEvent, OutgoingSignal};
 use crate::term::reader::{DecodeError, Reader};
 use crate::term::{Atom, Term};
@@ -91,7 +92,7 @@ pub(super) fn run_node_function(
             return Some(Box::pin(connect_node(Arc::clone(local_node), node.clone())));
         }
         ("net_adm", "ping", [Term::Atom(node)]) => {
-            return Some(Box::pin(ping(Arc::clone(local_node), node.clone())));
+            return Some(Box::pin(pong_or_pang(Arc::clone(local_node), node.clone())));
         }
         _ => return None,
     };
@@ -103,11 +104,9 @@ async fn connect_node(local_node: Arc<LocalNode>, node: Atom) -> Vec<u8> {
     boolean(result.is_ok())
 }
 
-async fn ping(local_node: Arc<LocalNode>, node: Atom) -> Vec<u8> {
-    match local_node.connect(&node).await {
-        Ok(()) => atom("pong"),
-        Err(_) => atom("pang"),
-    }
+async fn pong_or_pang(local_node: Arc<LocalNode>, node: Atom) -> Vec<u8> {
+    let has_answered = ping(&local_node, &node).await;
+    atom(if has_answered { "pong" } else { "pang" })
 }
 
 fn boolean(value: bool) -> Vec<u8> {

@@ -18,6 +18,7 @@ use peer_base::util::timeouts::{self, Deadline};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
+use super::background_sends::BackgroundSends;
 use super::connect::{self, connect_error};
 use super::connection::{DisconnectReason, DistConnection};
 use super::control::{self, DistMessage, DistSpawnRequest, PidOrName};
@@ -46,6 +47,7 @@ pub(super) struct LocalNode {
     /// The local `user` process, which prints the output of functions that this node calls on other
     /// nodes.
     pub(super) user_pid: OnceLock<Pid>,
+    pub(super) background_sends: Mutex<BackgroundSends>,
     /// The other nodes that are connected or connecting.
     remote_nodes: Mutex<RemoteNodes>,
     functions: Box<dyn RpcHandler>,
@@ -68,6 +70,7 @@ impl LocalNode {
             ticktime,
             processes: Mutex::new(processes),
             user_pid: OnceLock::new(),
+            background_sends: Mutex::default(),
             remote_nodes: Mutex::default(),
             functions: functions(Weak::clone(this)),
             monitors: Mutex::default(),

@@ -3,19 +3,19 @@
 use std::sync::Arc;
 
 use peer_base::util::io_thread;
-use peer_base::util::timeouts::{CALL_TIMEOUT, Deadline, HALT_FLUSH_TIMEOUT};
+use peer_base::util::timeouts::{Deadline, HALT_FLUSH_TIMEOUT};
 use serde::Serialize;
 use tokio::task::AbortHandle;
 
 use super::call::{self, RemoteCall};
 use super::control::{DistMessage, PidOrName};
-use super::encoded::{atom, tuple};
 use super::epmd::Registration;
 use super::epmd::server::Server;
 use super::functions::{ErlangFunction, ErpcRequest};
 use super::local_node::LocalNode;
 use super::node_handle::LocalNodeHandle;
 use super::node_monitor::NodeMonitor;
+use super::ping::ping;
 use super::process::{Process, encode_term};
 use crate::diag::error::{DetailedKind, Error};
 use crate::term::{self, Atom, Pid, Reference};
@@ -29,7 +29,9 @@ use crate::term::{self, Atom, Pid, Reference};
 ///
 /// Operations connect to other nodes as needed, as in Erlang. A process can have several nodes.
 ///
-/// The node is hidden: on other nodes, `nodes(hidden)` lists it, but `nodes()` does not.
+/// The node is hidden: on other nodes, `nodes(hidden)` lists it, but `nodes()` does not. So
+/// `global` and `pg` do not include it. Its connections use plain TCP, so it cannot join a cluster
+/// that uses TLS.
 ///
 /// Unlike `Peer::send` and `Peer::cast`, which only print their errors, [`send`](Self::send) and
 /// [`cast`](Self::cast) return them. A message of more than 1 GiB is not sent, and receiving one
@@ -131,17 +133,14 @@ impl Node {
         self.local_node.connected_nodes()
     }
 
-    /// Whether a node answers. OTP's `net_adm:ping/1`.
+    /// Asks a node whether it is there, and returns whether it answers `yes`. Each call sends a
+    /// request, also over an open connection. OTP's `net_adm:ping/1`.
+    ///
+    /// Unlike in OTP, the wait for the answer ends after 5 s, so the result is `false` for a paused
+    /// node. A failed ping does not close the connection.
     #[doc(alias = "net_adm")]
     pub async fn ping(&self, node: &str) -> bool {
-        let node = Atom::new(node.to_owned());
-        // Like OTP's ping, this calls the other node's `net_kernel` with `{is_auth, OwnName}`.
-        let request = tuple(&[&atom("is_auth"), &atom(self.name().as_str())]);
-        let server = PidOrName::Name(Atom::new("net_kernel"));
-
-        let mut process = self.process();
-        let reply = process.ask(&node, &server, &request, CALL_TIMEOUT).await;
-        reply.is_ok()
+        ping(&self.local_node, &Atom::new(node.to_owned())).await
     }
 
     /// Returns a monitor that reports when `node` connects and disconnects. If the node is not

@@ -7,6 +7,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use peer_base::util::io_thread;
+
+use super::background_sends::WaitingMessage;
 use super::control::DistMessage;
 use super::epmd::server;
 use super::functions::{ErlangFunction, ErpcRequest, RpcOutcome};
@@ -33,6 +36,11 @@ impl Eq for LocalNodeHandle {}
 impl LocalNodeHandle {
     pub fn name(&self) -> &str {
         self.0.identity.name.as_str()
+    }
+
+    /// The part of the name after `@`.
+    pub fn host(&self) -> &str {
+        self.name().split_once('@').map_or("", |(_, host)| host)
     }
 
     pub fn cookie(&self) -> &str {
@@ -116,6 +124,33 @@ impl LocalNodeHandle {
     pub async fn send(&self, to: &Pid, message: Vec<u8>) {
         self.route(&to.node, DistMessage::Send { to: to.clone() }, message)
             .await;
+    }
+
+    /// Like [`send`](Self::send), but does not wait for the connection. The messages to one node
+    /// keep their order.
+    pub fn send_in_background(&self, to: Pid, payload: Vec<u8>) {
+        let node = to.node.clone();
+        let message = WaitingMessage { to, payload };
+
+        let needs_task = self.0.background_sends.lock().add(message);
+        if needs_task {
+            io_thread::spawn(self.clone().send_waiting_messages(node));
+        }
+    }
+
+    async fn send_waiting_messages(self, node: Atom) {
+        loop {
+            let Some(messages) = self.0.background_sends.lock().take(&node) else {
+                return;
+            };
+
+            // As in Erlang, the messages are lost if their node is unreachable.
+            if let Ok(()) = self.0.prepare_to_send(&node).await {
+                for WaitingMessage { to, payload } in messages {
+                    self.0.route_to(&node, DistMessage::Send { to }, payload);
+                }
+            }
+        }
     }
 
     /// Sends an encoded message to a connected node, and waits until it is written or the

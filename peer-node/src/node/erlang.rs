@@ -9,7 +9,6 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use peer_base::os::{self, BeforeMain, node_streams, own_tree, processes};
-use peer_base::util::io_thread;
 use peer_base::util::setting;
 use peer_base::util::timeouts::{Deadline, HALT_FLUSH_TIMEOUT};
 
@@ -106,9 +105,8 @@ pub(super) fn intercept(node: &NodeRuntime, message: &ToPeer<'_>, payload: &[u8]
 fn forward_to_process(to: &Pid, message: &[u8]) -> bool {
     let Some(node) = own_node() else { return false };
 
-    let to = to.clone();
-    let message = message.to_vec();
-    io_thread::spawn(async move { node.handle().send(&to, message).await });
+    node.handle()
+        .send_in_background(to.clone(), message.to_vec());
     true
 }
 

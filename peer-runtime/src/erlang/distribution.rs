@@ -273,33 +273,21 @@ impl DistributionBridge {
         Ok(())
     }
 
-    /// Sends a message. A message to a pid of a third node is sent in a separate task, so that a
+    /// Sends a message. A message to a pid of a third node is sent in the background, so that a
     /// slow connection attempt does not delay this peer. The message is dropped if `to` is neither
     /// a pid nor `{Name, Node}`.
     async fn deliver(&mut self, to: Term, message: Vec<u8>) {
-        let is_pid_of_third_node = match &to {
-            Term::Pid(pid) => self.node.as_ref() != Some(&pid.node),
-            _ => false,
-        };
-
-        let local_node = Arc::clone(&self.local_node);
-        let send = async move {
-            match to {
-                Term::Pid(to) => local_node.send(&to, message).await,
-                // The recipient is a `{Name, Node}` tuple.
-                Term::Tuple(parts) => {
-                    if let [Term::Atom(name), Term::Atom(node)] = &parts[..] {
-                        local_node.send_to_name(node, name, message).await;
-                    }
-                }
-                _ => {}
+        match to {
+            Term::Pid(to) if self.node.as_ref() == Some(&to.node) => {
+                self.local_node.send(&to, message).await;
             }
-        };
-
-        if is_pid_of_third_node {
-            io_thread::spawn(send);
-        } else {
-            send.await;
+            Term::Pid(to) => self.local_node.send_in_background(to, message),
+            Term::Tuple(parts) => {
+                if let [Term::Atom(name), Term::Atom(node)] = &parts[..] {
+                    self.local_node.send_to_name(node, name, message).await;
+                }
+            }
+            _ => {}
         }
     }
 }

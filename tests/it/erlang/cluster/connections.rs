@@ -216,3 +216,26 @@ async fn the_machine_has_no_trace() -> peer::Result {
     assert_eq!(map, Term::Map(Pairs(vec![(atom("a"), Term::Integer(1))])));
     Ok(())
 }
+
+#[peer_test]
+async fn a_ping_asks_each_time_and_needs_a_yes() -> peer::Result {
+    // This process takes the name, but not the work, of the node's `net_kernel`.
+    const ANSWER_NO: &str = "unregister(net_kernel),
+        register(net_kernel, spawn(fun Loop() ->
+            receive {'$gen_call', From, _} -> gen_server:reply(From, no), Loop() end
+        end)).";
+
+    let node = erlang::node().start().await?;
+    let beam = Beam::start(&node, "denies").await?;
+    let beam_name = (Atom::new(beam.name.clone()),);
+    let built_in_ping = || node.call::<Atom>(node.name().as_str(), "net_adm", "ping", &beam_name);
+    assert!(node.ping(&beam.name).await);
+    assert_eq!(built_in_ping().await?, "pong");
+
+    beam.eval(ANSWER_NO, &[]).await?;
+
+    assert!(!node.ping(&beam.name).await);
+    assert_eq!(built_in_ping().await?, "pang");
+    assert_eq!(node.nodes(), [&*beam.name], "it is still connected");
+    Ok(())
+}
