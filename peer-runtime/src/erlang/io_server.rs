@@ -47,7 +47,7 @@ pub(super) fn handle_request(peer: &Arc<Incarnation>, payload: &[u8]) {
         && let Some(text) = term::characters(chars)
     {
         peer.console.print(OutputSource::Console, text.as_bytes());
-        send_reply(peer, id, &atom("ok"));
+        send_reply(peer, &id, &atom("ok"));
         return;
     }
 
@@ -55,7 +55,7 @@ pub(super) fn handle_request(peer: &Arc<Incarnation>, payload: &[u8]) {
     let request = reader.rest().to_vec();
     io_thread::spawn(async move {
         let answer = serve(&peer, &request).await;
-        send_reply(&peer, id, &answer);
+        send_reply(&peer, &id, &answer);
     });
 }
 
@@ -66,17 +66,31 @@ fn read_request_id(reader: &mut Reader<'_>) -> Option<Vec<u8>> {
     Some([from, reference].concat())
 }
 
-/// Sends the reply to a request, unless it exceeds the frame limit.
-fn send_reply(peer: &Incarnation, request_id: Vec<u8>, answer: &Term) {
-    let mut payload = request_id;
+/// Sends the reply to a request. If it exceeds the frame limit, sends `{error, emsgsize}` instead,
+/// because the requesting process would otherwise wait forever.
+fn send_reply(peer: &Incarnation, request_id: &[u8], answer: &Term) {
+    let limit = peer.link.frame_limit;
+    let frame = reply_frame(request_id, answer, limit).or_else(|| {
+        peer.console.note(&format!(
+            "dropped input that the node has read at once, because it exceeds the `frame_limit` \
+             of {limit} bytes"
+        ));
+        reply_frame(request_id, &error_term("emsgsize"), limit)
+    });
+
+    if let Some(frame) = frame {
+        peer.link.outbox.send(&frame);
+    }
+}
+
+/// Returns `None` if the frame would exceed `limit`.
+fn reply_frame(request_id: &[u8], answer: &Term, limit: usize) -> Option<Vec<u8>> {
+    let mut payload = request_id.to_vec();
     answer.append(&mut payload);
 
     let mut frame = Vec::new();
-    let limit = peer.link.frame_limit;
-    let result = message::append(&mut frame, limit, &ToPeer::IoReply, &payload);
-    if result.is_ok() {
-        peer.link.outbox.send(&frame);
-    }
+    message::append(&mut frame, limit, &ToPeer::IoReply, &payload).ok()?;
+    Some(frame)
 }
 
 /// Splits a request into its name and its parameters.

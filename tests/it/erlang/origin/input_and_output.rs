@@ -79,3 +79,20 @@ async fn a_node_reads_what_the_test_feeds() -> peer::Result {
     assert_eq!(unfed.eval::<Atom>(GET_LINE).await?, "eof");
     Ok(())
 }
+
+#[peer_test(weight = 3)]
+async fn a_line_beyond_the_frame_limit_is_an_error() -> peer::Result {
+    const GET_LINE: &str = r#"io:get_line("")"#;
+    const LIMIT: usize = 8192;
+
+    for connection in CONNECTIONS {
+        let fed = options(connection).input(Input::Fed).frame_limit(LIMIT);
+        let node = peer::start_link(fed).await?;
+        node.input(format!("{}\nshort\n", "x".repeat(LIMIT)))?;
+
+        let line: Result<String, Atom> = node.eval(GET_LINE).await?;
+        assert_eq!(line, Err(Atom::new("emsgsize")));
+        assert_eq!(node.eval::<String>(GET_LINE).await?, "short\n");
+    }
+    Ok(())
+}
