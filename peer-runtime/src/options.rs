@@ -163,8 +163,9 @@ impl StartOptions {
     /// Sets whether the host part of the node's name includes the domain. Default: `true` if the
     /// option `host` contains a domain. OTP's `longnames`.
     ///
-    /// A Rust node with `Connection::Distribution` always has the short name `name@localhost`, so
-    /// it is in no cluster with Erlang nodes that have long names.
+    /// In an Erlang cluster, a long name has the host `127.0.0.1` by default, and a short one has
+    /// `localhost`. That also holds for a Rust node with `Connection::Distribution`. Nodes with
+    /// long names and nodes with short names are in separate clusters.
     pub fn longnames(mut self, longnames: bool) -> Self {
         self.longnames = Some(longnames);
         self
@@ -174,6 +175,10 @@ impl StartOptions {
     ///
     /// The value only names the node; it does not choose the machine on which the node runs. If you
     /// set `host` but not `name`, the part before `@` is the same as in the origin's name.
+    ///
+    /// A node that joins an Erlang cluster on this machine has `localhost` by default, and listens
+    /// only on the address of its host. Its start fails with `is_bad_option` unless that is an IPv4
+    /// address of this machine.
     pub fn host(mut self, host: impl Into<String>) -> Self {
         self.host = Some(host.into());
         self
@@ -261,6 +266,11 @@ impl StartOptions {
     /// A script or a wrapper command may start a node later, so the limit of 1 s does not apply to
     /// it.
     ///
+    /// A Rust node reads its settings from standard input, with every connection. So a wrapper must
+    /// pass its standard input on, and keep the node in the foreground. `run_erl` and a background
+    /// job of a shell do not. An Erlang node needs its standard streams only with
+    /// [`Connection::StandardIo`].
+    ///
     /// To run a Rust node on another host, prefer [`on`](Self::on) to a prefix such as `ssh`.
     ///
     /// ```standalone_crate
@@ -287,7 +297,8 @@ impl StartOptions {
     /// # Servers with an older `peer`
     /// A server may be built with an older `peer` than its test. If that is revision 3ac98b1,
     /// `exec` must name the executable, as the program or as an argument of a wrapper command, and
-    /// the file must exist on this machine.
+    /// the file must exist on this machine. With `Connection::Distribution`, an older server may
+    /// join the cluster as `name@localhost`, whatever `host` and `longnames` say.
     pub fn exec(mut self, exec: impl Into<Exec>) -> Self {
         self.exec = Some(exec.into());
         self
@@ -396,6 +407,10 @@ impl StartOptions {
     /// Sets extra command line arguments, which replace those set before, also those of a
     /// `Command`. They are passed without escaping or quoting: [`node::args`](crate::node::args)
     /// returns exactly these. Default: none. OTP's `args`.
+    ///
+    /// Unlike in OTP, they are never flags of `erl`. An Erlang node gets them as plain arguments,
+    /// and a word that looks like a flag causes a [warning](crate::Warning::Setup). Pass flags with
+    /// `Erlang::flags`, or confirm plain arguments with `Erlang::args_are_plain`.
     pub fn args<I: IntoIterator<Item: Into<OsString>>>(mut self, args: I) -> Self {
         self.args = args.into_iter().map(Into::into).collect();
         self
@@ -711,7 +726,10 @@ impl StartOptions {
 
     /// Sets whether the node is detached from the origin's terminal. With `false`, the node reads
     /// from and writes to the terminal, the origin does not get its output, and the control
-    /// connection must be TCP. Default: `true`. Corresponds to `-detached` in OTP's `connection()`.
+    /// connection cannot be standard I/O. Default: `true`. OTP's `detached`.
+    ///
+    /// Only a Rust node on this machine can keep the terminal. For any other peer, `false` makes
+    /// the start fail with `is_bad_option`.
     pub fn detached(mut self, detached: bool) -> Self {
         self.detached = Some(detached);
         self
@@ -720,6 +738,35 @@ impl StartOptions {
     /// Sets a function that rewrites all command line arguments after the executable. Use it to
     /// quote the arguments if a wrapper command passes them to a shell. Default: none. OTP's
     /// `post_process_args`.
+    ///
+    /// The function gets the leading arguments of [`exec`](Self::exec), those that this library
+    /// adds, and [`args`](Self::args). What it leaves out is lost.
+    ///
+    /// ```no_run
+    /// use std::ffi::OsString;
+    ///
+    /// /// Turns `-c mydb a b` into `-c "'mydb' 'a' 'b'"`.
+    /// fn join(args: Vec<OsString>) -> Vec<OsString> {
+    ///     let quote = |arg: &OsString| {
+    ///         let text = arg.to_string_lossy();
+    ///         format!("'{}'", text.replace('\'', r"'\''"))
+    ///     };
+    ///     let words: Vec<_> = args[1..].iter().map(quote).collect();
+    ///     vec!["-c".into(), words.join(" ").into()]
+    /// }
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// peer::ct_peer!({ exec: ("bash", ["-c", "mydb"]), post_process_args: join }).await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Erlang nodes
+    /// The arguments of an Erlang node include `-sname`, `-origin` and other flags whose values can
+    /// differ for each start. So the function runs again at each restart. It runs in the peer's
+    /// scope, but on another thread, and its panic makes the start fail with `is_bad_option`.
+    ///
+    /// Its result is changed in only two cases. `ssh` gets `-oControlMaster=no` in front. And if
+    /// the function joins those flags without quotes, a path among them that needs quotes gets
+    /// them.
     pub fn post_process_args(
         mut self,
         post: impl Fn(Vec<OsString>) -> Vec<OsString> + Send + Sync + 'static,

@@ -135,7 +135,8 @@ fn read_boot_spec(incoming: &mut ControlReader) -> io::Result<BootSpec> {
     let Some(frame) = incoming.read_frame() else {
         return Err(io::Error::other(
             "there is no boot specification on standard input (a node reads its settings \
-            from there); start nodes with `peer::start`",
+            from there); start nodes with `peer::start`, and let a wrapper command pass its \
+            standard input on",
         ));
     };
 
@@ -242,7 +243,8 @@ impl PreparedNode {
                 cookie,
                 epmd_port,
             } => {
-                let ends = tunnel::connect(&spec.name, cookie, *epmd_port, origin)?;
+                let host = spec.host.as_deref().unwrap_or("localhost");
+                let ends = tunnel::connect(&spec.name, host, cookie, *epmd_port, origin)?;
                 self.incoming.source = ends.read;
                 Ok(ends.write)
             }

@@ -5,6 +5,7 @@
 //! the I/O thread move the bytes between those sockets and an Erlang process in the origin.
 
 use std::io;
+use std::net::IpAddr;
 use std::os::unix::net::UnixStream;
 use std::sync::{Arc, OnceLock};
 
@@ -41,18 +42,22 @@ pub(super) fn node() -> Option<Arc<distribution::Node>> {
     TUNNEL.get().map(|tunnel| Arc::clone(&tunnel.cluster_node))
 }
 
-/// Joins the cluster of the Erlang process whose encoded pid is `origin`, and opens the control
-/// connection to that process. Registers an exit handler that waits for the last frames to arrive.
+/// Joins the cluster of the Erlang process whose encoded pid is `origin` as `name@host`, and opens
+/// the control connection to that process. Registers an exit handler that waits for the last frames
+/// to arrive.
 pub(super) fn connect(
     name: &str,
+    host: &str,
     cookie: &str,
     epmd_port: u16,
     origin: &[u8],
 ) -> io::Result<ConnectionEnds> {
-    let options = distribution::node()
-        .name(name)
+    let mut options = distribution::node()
+        .name(format!("{name}@{host}"))
         .cookie(cookie)
         .epmd_port(epmd_port);
+    // Without this, a host that is not a loopback address would open all interfaces.
+    options.listen.interface = Some(resolve_host(host)?);
     let Ok(Term::Pid(origin)) = Term::decode(origin) else {
         return Err(io::Error::other("the origin sent no pid"));
     };
@@ -91,6 +96,13 @@ pub(super) fn connect(
         read: node_read_end,
         write: node_write_end,
     })
+}
+
+/// Looks up the address of `host`. The lookup needs the runtime of the I/O thread.
+fn resolve_host(host: &str) -> io::Result<IpAddr> {
+    let host = host.to_owned();
+    let lookup = io_thread::run(async move { distribution::resolve_host(&host).await });
+    threads::block_on(lookup).unwrap_or_else(|| Err(io::Error::other("the I/O thread has stopped")))
 }
 
 /// Writes the bytes that `process` receives to the node's socket, until the origin ends the tunnel.

@@ -38,6 +38,9 @@ use crate::verdicts::observation::Observation;
 /// The methods of this type correspond to the functions of OTP's `peer` module, which take the peer
 /// as their first argument.
 ///
+/// Only the process that has started a Rust node can call it. For calls from other processes, put
+/// the node into an Erlang cluster with `Connection::Distribution`.
+///
 /// ```
 /// use peer::prelude::*;
 /// #[remote]
@@ -439,9 +442,13 @@ impl Peer {
         &self.handle.launch_spec().options.given
     }
 
-    /// Returns the command line that is derived from the peer's [`options`](Self::options).
+    /// Returns the command line that is derived from the peer's [`options`](Self::options). That of
+    /// an Erlang node has values that change at each restart, such as the origin's port; the result
+    /// has those of the first start with these options.
     pub fn command_line(&self) -> &[OsString] {
-        &self.handle.launch_spec().command_line
+        let launch_spec = self.handle.launch_spec();
+        let spawned = launch_spec.spawned_command_line.get();
+        spawned.unwrap_or(&launch_spec.command_line)
     }
 
     /// Returns the id of the node's operating-system process, or `None` if the node runs on another

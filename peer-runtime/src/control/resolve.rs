@@ -77,6 +77,7 @@ pub(crate) async fn for_first_start(
         kind: PeerKind::from_options(&options.given),
         options: Arc::new(options),
         command_line: launch::command_line(&request).into(),
+        spawned_command_line: Arc::default(),
         request: Arc::new(request),
         // Remember the origin's working directory for restarts. If it cannot be read, a restart
         // uses whichever directory is current then.
@@ -153,6 +154,7 @@ pub(crate) async fn for_restart(
         kind: PeerKind::from_options(&options.given),
         options: Arc::new(options),
         command_line: launch::command_line(&request).into(),
+        spawned_command_line: Arc::default(),
         request: Arc::new(request),
         ..old.clone()
     })

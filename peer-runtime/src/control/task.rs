@@ -30,6 +30,7 @@ use crate::options::peer_kind::PeerKind;
 use crate::options::{Shutdown, Signal};
 use crate::os::process_tree::SignalSender;
 use crate::readiness::ReadinessMonitor;
+use crate::state::boot_failure::BootSpecFate;
 use crate::state::crash_log::CoreEvidence;
 use crate::state::exit_detection;
 use crate::state::handle::LaunchSpec;
@@ -44,11 +45,13 @@ use crate::verdicts::ending::{self, ExitCause, ProcessEnding};
 use crate::verdicts::pending_warning::StopEscalation;
 use crate::verdicts::verdict::ScopeLinkage;
 
+use boot_input::BootInputWatch;
 use boot_result::BootWaiter;
 use executable_check::detect_non_node;
 use link_tasks::{ConnectionSetup, LinkTasks};
 use post_mortem::CrashHandler;
 
+pub(crate) mod boot_input;
 pub(crate) mod boot_result;
 mod crash_core;
 mod executable_check;
@@ -91,6 +94,7 @@ pub(crate) struct ControlTask {
     pub(crate) launch_spec: LaunchSpec,
     pub(crate) requests: mpsc::UnboundedReceiver<QueuedRequest>,
     pub(crate) boot_waiter: Option<BootWaiter>,
+    pub(crate) boot_input: BootInputWatch,
     /// The readiness check of a peer that is not a node, or of a node with the option `ready`.
     /// `None` once the peer is ready.
     pub(crate) readiness: Option<Arc<ReadinessMonitor>>,
@@ -189,6 +193,8 @@ impl ControlTask {
         let core = crash_core::collect(&self.launch_spec, &peer, &ending).await;
         post_mortem::diagnose_exit(&peer, &ending, crash_handler, core.as_ref()).await;
         lost_profile::check(&peer, &self.launch_spec.request);
+        let boot_input = std::mem::take(&mut self.boot_input);
+        let boot_spec_fate = boot_input.conclude(&peer, ending.reason()).await;
 
         link_tasks.stop_maintenance();
         if let Some(disk) = &self.launch_spec.disk {
@@ -199,7 +205,7 @@ impl ControlTask {
             let children = outliving::watch_descendants(&peer, link_tasks.spare_pipes);
             self.launch_spec.owner.kept_children().add(children);
         }
-        self.publish_end(ending, core, exit_began_at, stop_waiter);
+        self.publish_end(ending, core, exit_began_at, stop_waiter, boot_spec_fate);
     }
 
     /// Returns when the process first showed a sign of its exit, if it has shown any.
@@ -219,6 +225,7 @@ impl ControlTask {
         core: Option<CoreEvidence>,
         exit_began_at: Instant,
         stop_waiter: Option<oneshot::Sender<()>>,
+        boot_spec_fate: BootSpecFate,
     ) {
         let peer = &self.peer;
         let reason = ending.reason().clone();
@@ -229,7 +236,7 @@ impl ControlTask {
 
         exit_report::publish(peer, ending, core, exit_began_at, linkage);
         if let Some(waiter) = self.boot_waiter {
-            waiter.fail(peer, self.readiness.as_deref(), &reason);
+            waiter.fail(peer, self.readiness.as_deref(), &reason, boot_spec_fate);
         }
         peer.lifecycle.publish_gone();
 
@@ -440,6 +447,7 @@ impl ControlTask {
         match event {
             ConnectionEvent::Hello => {
                 self.log_boot_step("hello received");
+                self.boot_input = BootInputWatch::default();
                 None
             }
             ConnectionEvent::Started => Some(LifecycleEvent::Booted),

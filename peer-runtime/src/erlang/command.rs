@@ -20,7 +20,6 @@ mod start_flags;
 mod variables;
 
 pub(crate) use release::{OtpRelease, REPLACED_KEYS};
-use start_flags::shell_quote;
 pub(crate) use start_flags::{
     ClusterSettings, ErlangNodeName, OriginFlag, StartFlags, interface_config,
 };
@@ -39,7 +38,8 @@ const DEFAULT_FLAGS: [[&str; 2]; 7] = [
     ["-boot", "no_dot_erlang"],
 ];
 
-/// Builds the base spawn request, without the per-start values that a [`StartFlags`] adds.
+/// Builds the base spawn request. It lacks the per-start values that a [`StartFlags`] adds, and
+/// `post_process_args` has not seen it yet.
 pub(crate) fn base_spawn_request(
     erlang: &Erlang,
     options: &ResolvedOptions,
@@ -55,25 +55,9 @@ pub(crate) fn base_spawn_request(
         args.push("-extra".into());
         args.extend(options.given.args.iter().cloned());
     }
-    if let Some(post_process) = &options.given.post_process_args {
-        args = post_process(args);
-    }
 
     let mut env = options.env_changes();
-    if let Some(exec) = &options.exec
-        && exec.launcher() == Some("ssh")
-    {
-        // Arguments that the user's `post_process_args` has returned are passed on unchanged.
-        if options.given.post_process_args.is_none() {
-            // Quote the arguments of `erl`, which follow those of `exec`, because `ssh` joins them
-            // into one command for the remote shell.
-            for arg in &mut args[exec.args.len()..] {
-                *arg = shell_quote(arg);
-            }
-        }
-        // Do not let other `ssh` sessions share this connection, because it closes when this peer
-        // exits.
-        args.insert(0, "-oControlMaster=no".into());
+    if launcher(options) == Some("ssh") {
         env.extend(proxy_shell::ssh_environment());
     }
 

@@ -18,6 +18,11 @@ use crate::process::client::SpawnRequest;
 use crate::state::erlang_peer::ErlangPeer;
 use crate::state::handle::LaunchSpec;
 use crate::state::incarnation::Incarnation;
+use crate::verdicts::pending_warning::WarningMessage;
+
+pub(crate) fn option_warnings(_: &str, _: &ResolvedOptions) -> Vec<WarningMessage> {
+    Vec::new()
+}
 
 pub(crate) fn verify(_: &str, _: &ResolvedOptions) -> Result<(), Error> {
     Ok(())

@@ -8,6 +8,7 @@ use peer_node::distribution::LocalNodeHandle;
 
 use super::command::{self, OriginFlag, StartFlags};
 use super::distribution::{self, NameType};
+use super::final_request;
 use super::setup::{self, ErlangNodeSetup};
 use crate::link::tcp::ControlListener;
 use crate::options::resolved::ResolvedOptions;
@@ -28,9 +29,14 @@ fn given_cluster(options: &ResolvedOptions) -> Option<&LocalNodeHandle> {
     options.erlang.as_ref()?.cluster.as_ref()
 }
 
+/// Whether the peer is in any Erlang cluster.
+pub(super) fn joins_cluster(options: &ResolvedOptions) -> bool {
+    is_distributed(options) || given_cluster(options).is_some()
+}
+
 /// Refuses a node that cannot join the cluster that its options ask for.
 pub(crate) fn verify(name: &str, options: &ResolvedOptions) -> Result<(), Error> {
-    if !is_distributed(options) && given_cluster(options).is_none() {
+    if !joins_cluster(options) {
         return Ok(());
     }
 
@@ -74,6 +80,11 @@ pub(crate) async fn prepare(
     };
 
     let Some(erlang) = &options.erlang else {
+        if let Some(local_node) = &cluster {
+            setup::prepare_listen_address(options, local_node)
+                .await
+                .map_err(|problem| Error::bad_option(problem.to_string()))?;
+        }
         // The peer is no Erlang node, so its command line is complete.
         return Ok(ErlangPeer {
             control: Mutex::new(control),
@@ -82,7 +93,7 @@ pub(crate) async fn prepare(
     };
     let is_remote = command::launcher(options).is_some();
     if is_remote {
-        return Ok(prepare_on_other_machine(launch_spec, erlang, request));
+        return prepare_on_other_machine(launch_spec, erlang, request).await;
     }
 
     let origin = match &control {
@@ -110,9 +121,7 @@ async fn choose_cluster(options: &ResolvedOptions) -> Result<Option<LocalNodeHan
 
     let erlang = options.erlang.as_ref();
     let cookie = erlang.and_then(|erlang| erlang.cookie.as_deref());
-    // A Rust node joins a cluster with short names, whatever its options say.
-    let is_erlang_node = erlang.is_some();
-    let name_type = if is_erlang_node && setup::has_long_name(options) == Some(true) {
+    let name_type = if setup::has_long_name(options) == Some(true) {
         NameType::Long
     } else {
         NameType::Short
@@ -122,22 +131,22 @@ async fn choose_cluster(options: &ResolvedOptions) -> Result<Option<LocalNodeHan
 
 /// Completes the command line in `request` for a node that a program such as `ssh` starts. That
 /// node cannot read local files, so it gets at most a name.
-fn prepare_on_other_machine(
+async fn prepare_on_other_machine(
     launch_spec: &LaunchSpec,
     erlang: &Erlang,
     request: &mut SpawnRequest,
-) -> ErlangPeer {
+) -> Result<ErlangPeer, Error> {
     let options = &launch_spec.options;
     let mut start_flags = StartFlags::default();
     if is_distributed(options) {
         start_flags.name = Some(setup::remote_node_name(&launch_spec.name, options));
     }
 
-    *request = start_flags.spawn_request(request);
-    ErlangPeer {
+    *request = final_request::build(launch_spec, &start_flags, request).await?;
+    Ok(ErlangPeer {
         is_none_nil: erlang.is_none_nil,
         ..ErlangPeer::default()
-    }
+    })
 }
 
 /// Writes the files that an Erlang node needs, and completes its command line in `request`.
@@ -168,7 +177,12 @@ async fn prepare_on_this_machine(
         setup.join_cluster(cluster).await.map_err(invalid_option)?;
     }
 
-    *request = setup.start_flags.spawn_request(request);
+    *request = final_request::build(launch_spec, &setup.start_flags, request).await?;
+    if let Some(cluster) = &cluster {
+        setup::check_cookie(&request.args, &launch_spec.options, cluster)
+            .map_err(invalid_option)?;
+    }
+
     Ok(ErlangPeer {
         crash_dump_path: Some(crash_dump_path),
         boot_applications,

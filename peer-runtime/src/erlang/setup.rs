@@ -43,6 +43,58 @@ pub(super) fn remote_node_name(name: &str, options: &ResolvedOptions) -> ErlangN
     }
 }
 
+/// Returns the only address on which a node in the cluster of `local_node` may listen, or `None`
+/// for no restriction.
+///
+/// The option `host` must name an IPv4 address of this machine, and the cluster's EPMD is made to
+/// listen there too. Without that option, the node has the cluster's host, which restricts the node
+/// only if it resolves to a loopback address. With any other host, the cluster listens on all
+/// interfaces.
+pub(super) async fn prepare_listen_address(
+    options: &ResolvedOptions,
+    local_node: &LocalNodeHandle,
+) -> Result<Option<IpAddr>, ErlangSetupError> {
+    let Some(host) = &options.given.host else {
+        let address = distribution::resolve_host(local_node.host()).await;
+        return Ok(address.ok().filter(IpAddr::is_loopback));
+    };
+
+    let foreign_host_error = |error| ErlangSetupError::ForeignHost {
+        host: host.clone(),
+        error,
+    };
+    let address = distribution::resolve_host(host).await;
+    let ip = address.map_err(foreign_host_error)?;
+    if ip.is_ipv6() {
+        return Err(ErlangSetupError::NoIpv4 { host: host.clone() });
+    }
+
+    local_node
+        .serve_epmd_on(ip)
+        .await
+        .map_err(foreign_host_error)?;
+    Ok(Some(ip))
+}
+
+/// Rejects a `-setcookie` with which a node could not join the cluster of `local_node`. `args` are
+/// the final arguments of the node.
+pub(super) fn check_cookie(
+    args: &[OsString],
+    options: &ResolvedOptions,
+    local_node: &LocalNodeHandle,
+) -> Result<(), ErlangSetupError> {
+    for flag in command::given_flags(args, &options.given.env) {
+        // With two values, the flag sets the cookie for only one other node, which is allowed.
+        if flag.name == "-setcookie"
+            && let [cookie] = &flag.values[..]
+            && cookie != local_node.cookie()
+        {
+            return Err(ErlangSetupError::OtherCookie);
+        }
+    }
+    Ok(())
+}
+
 /// A node on this machine that is about to start.
 pub(super) struct ErlangNodeSetup<'a> {
     pub(super) name: &'a str,
@@ -167,12 +219,9 @@ impl ErlangNodeSetup<'_> {
         &mut self,
         local_node: &LocalNodeHandle,
     ) -> Result<(), ErlangSetupError> {
-        self.check_cluster(local_node)?;
+        self.check_epmd_port(local_node)?;
 
-        let cluster_host = local_node
-            .name()
-            .split_once('@')
-            .map_or("localhost", |(_, host)| host);
+        let cluster_host = local_node.host();
         let is_long = cluster_host.contains('.');
         if has_long_name(self.options).is_some_and(|wants_long| wants_long != is_long) {
             return Err(ErlangSetupError::MixedNames {
@@ -181,7 +230,7 @@ impl ErlangNodeSetup<'_> {
         }
 
         let host = self.options.given.host.as_deref().unwrap_or(cluster_host);
-        let interface_config_file = match self.prepare_listen_address(host, local_node).await? {
+        let interface_config_file = match prepare_listen_address(self.options, local_node).await? {
             Some(IpAddr::V4(ip)) => {
                 let config = command::interface_config(ip);
                 Some(self.write_file("peer_interface.config", config.as_bytes())?)
@@ -206,8 +255,8 @@ impl ErlangNodeSetup<'_> {
         Ok(())
     }
 
-    /// Rejects user settings that would prevent the node from joining its cluster.
-    fn check_cluster(&self, local_node: &LocalNodeHandle) -> Result<(), ErlangSetupError> {
+    /// Rejects an `ERL_EPMD_PORT` with which the node would not find its cluster.
+    fn check_epmd_port(&self, local_node: &LocalNodeHandle) -> Result<(), ErlangSetupError> {
         let cluster_port = local_node.epmd_port().to_string();
         if let Some(given_port) = self.given_variable("ERL_EPMD_PORT")
             && given_port != cluster_port.as_str()
@@ -217,52 +266,7 @@ impl ErlangNodeSetup<'_> {
                  choose the port, use `.cluster(&node)` with `erlang::node().epmd_port(..)`",
             ));
         }
-
-        for flag in command::given_flags(&self.base.args, &self.options.given.env) {
-            // With two values, the flag sets the cookie for only one other node, which is allowed.
-            if flag.name == "-setcookie"
-                && let [cookie] = &flag.values[..]
-                && cookie != local_node.cookie()
-            {
-                return Err(ErlangSetupError::OtherCookie);
-            }
-        }
         Ok(())
-    }
-
-    /// Returns the only address on which the node may listen, or `None` for no restriction. `host`
-    /// is the host in the node's name.
-    ///
-    /// If it comes from the option `host`, it must name an IPv4 address of this machine, and the
-    /// cluster's EPMD is made to listen there too. Otherwise it is the cluster's host, which
-    /// restricts the node only if it resolves to a loopback address. With any other host, the
-    /// cluster listens on all interfaces.
-    async fn prepare_listen_address(
-        &self,
-        host: &str,
-        local_node: &LocalNodeHandle,
-    ) -> Result<Option<IpAddr>, ErlangSetupError> {
-        let address = distribution::resolve_host(host).await;
-        if self.options.given.host.is_none() {
-            return Ok(address.ok().filter(IpAddr::is_loopback));
-        }
-
-        let foreign_host_error = |error| ErlangSetupError::ForeignHost {
-            host: host.to_owned(),
-            error,
-        };
-        let ip = address.map_err(foreign_host_error)?;
-        if ip.is_ipv6() {
-            return Err(ErlangSetupError::NoIpv4 {
-                host: host.to_owned(),
-            });
-        }
-
-        local_node
-            .serve_epmd_on(ip)
-            .await
-            .map_err(foreign_host_error)?;
-        Ok(Some(ip))
     }
 
     /// Returns the value to which the option `env` sets a variable. An inherited value does not

@@ -16,8 +16,12 @@ use peer_node::distribution::{LocalNodeHandle, Node};
 /// [`Peer::apply`](crate::Peer::apply) calls the node's functions, and
 /// [`Peer::eval`](crate::Peer::eval) evaluates source code. The node's log is part of its output.
 /// `call`, `barrier` and `everywhere` work only between Rust nodes. Other operations, and start
-/// options such as `name`, `env` and `own_dir`, work as they do for Rust nodes. The option `args`
-/// is what `init:get_plain_arguments()` returns. In OTP, every peer is such a node.
+/// options such as `name`, `env` and `own_dir`, work as they do for Rust nodes. In OTP, every peer
+/// is such a node.
+///
+/// **Pass flags of `erl` with [`flags`](Self::flags).** Unlike in OTP, the option `args` is what
+/// `init:get_plain_arguments()` returns. The options `on`, `user`, `ready` and `detached: false`
+/// are refused.
 ///
 /// ```test_harness,no_run
 /// use peer::erlang::Erlang;
@@ -60,21 +64,23 @@ use peer_node::distribution::{LocalNodeHandle, Node};
 ///   says "monitors" where the monitors of a process leave open which one it waits for. This needs
 ///   the default feature `stacks`.
 /// - A reply beyond the option `frame_limit` fails with `is_too_large`. A larger message or print
-///   is dropped, with a note in the output.
+///   is dropped, with a note in the output. If one read of standard input, such as one line,
+///   exceeds that limit, it drops that input and returns `{error, emsgsize}`.
 ///
 /// # Behind ssh or docker
 ///
 /// The option `exec` replaces `erl`, as in the manual of OTP's `peer`. Erlang must be installed at
-/// the other end.
+/// the other end. The option `on` does not work for an Erlang node.
 ///
 /// | where | options |
 /// |---|---|
 /// | another host | `erlang: Erlang::new(), exec: ("ssh", ["another_host", "erl"])` |
 /// | a container whose entry point is `erl` | `erlang: Erlang::new().distributed(), exec: ("docker", ["run", "--rm", "-i", "-h", "one", "lambda"])` |
 ///
-/// Such a node uses standard I/O as its connection, and ends when that closes.
-/// [`release`](Self::release), [`cookie`](Self::cookie) and [`cluster`](Self::cluster) are refused.
-/// For [`elixir`](Self::elixir), add the Elixir directories of that host with [`pa`](Self::pa).
+/// Such a node uses standard I/O as its connection, and ends when that closes. So `docker run`
+/// needs `-i`. [`release`](Self::release), [`cookie`](Self::cookie) and [`cluster`](Self::cluster)
+/// are refused. For [`elixir`](Self::elixir), add the Elixir directories of that host with
+/// [`pa`](Self::pa).
 ///
 /// - [`distributed`](Self::distributed) passes `-sname` or `-name`. The node listens on all
 ///   interfaces by default, and only on loopback with `host: "localhost"`. Two containers with the
@@ -98,6 +104,7 @@ pub struct Erlang {
     pub(crate) release: Option<PathBuf>,
     pub(crate) is_elixir: bool,
     pub(crate) is_none_nil: bool,
+    pub(crate) are_args_plain: bool,
     pub(crate) code_paths: Vec<PathBuf>,
     pub(crate) apps: Vec<String>,
     pub(crate) flags: Vec<OsString>,
@@ -141,9 +148,30 @@ impl Erlang {
 
     /// Adds flags of `erl`, such as `["+S", "4:4", "-mnesia", "dir", "\"/tmp/db\""]`. They override
     /// the flags of a release. For a name and a cookie, use [`distributed`](Self::distributed) or
-    /// [`cluster`](Self::cluster).
+    /// [`cluster`](Self::cluster). OTP's `args`.
     pub fn flags<I: IntoIterator<Item: Into<OsString>>>(mut self, flags: I) -> Self {
         self.flags.extend(flags.into_iter().map(Into::into));
+        self
+    }
+
+    /// Says that the option [`args`](crate::StartOptions::args) is meant for
+    /// `init:get_plain_arguments()`, although some of its words look like flags of `erl`.
+    ///
+    /// An Erlang node always gets `args` after `-extra`, where they are no flags. In OTP, `args`
+    /// are flags. So without this method, a word such as `-env` or `+S` causes a
+    /// [warning](crate::Warning::Setup). Words such as `--port` and `-5` never do. To pass flags,
+    /// use [`flags`](Self::flags).
+    ///
+    /// ```
+    /// use peer::erlang::Erlang;
+    /// // The node has two schedulers, and the plain argument `-v`.
+    /// let options = peer::StartOptions::new()
+    ///     .erlang(Erlang::new().flags(["+S", "2"]).args_are_plain())
+    ///     .args(["-v"]);
+    /// ```
+    #[doc(alias = "extra")]
+    pub fn args_are_plain(mut self) -> Self {
+        self.are_args_plain = true;
         self
     }
 
@@ -262,10 +290,12 @@ impl Erlang {
     /// # Names
     ///
     /// Every peer has a name. So, unlike in OTP, `name` alone does not make a node distributed: its
-    /// `node()` is `nonode@nohost`, and `name`, `host` and `longnames` only label it in reports.
+    /// `node()` is `nonode@nohost`, and `name` only labels it in reports. On such a node, `host`
+    /// and `longnames: true` cause a [warning](crate::Warning::Setup).
+    ///
     /// With this method, [`cookie`](Self::cookie), [`cluster`](Self::cluster) or
-    /// `Connection::Distribution`, they make its node name, which [`Peer::node`](crate::Peer::node)
-    /// returns:
+    /// `Connection::Distribution`, these options make the node name, which
+    /// [`Peer::node`](crate::Peer::node) returns:
     ///
     /// | options | node name | listens on |
     /// |---|---|---|
@@ -368,6 +398,7 @@ impl fmt::Display for Erlang {
             release,
             is_elixir,
             is_none_nil,
+            are_args_plain,
             code_paths,
             apps,
             flags,
@@ -388,6 +419,9 @@ impl fmt::Display for Erlang {
         }
         if *is_none_nil {
             f.write_str(".none_as_nil()")?;
+        }
+        if *are_args_plain {
+            f.write_str(".args_are_plain()")?;
         }
 
         if let Some(directory) = install {

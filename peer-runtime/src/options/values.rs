@@ -16,6 +16,9 @@ use serde::{Deserialize, Serialize};
 /// Mirrors OTP's `connection()`. Unlike in OTP, the origin listens only on loopback if no address
 /// is given.
 ///
+/// The feature `erlang` adds a variant, and another crate of the build may turn that feature on. So
+/// give a `match` on this type a `_` arm.
+///
 /// ```
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {

@@ -218,14 +218,6 @@ impl StartOptions {
                 "`Connection::Distribution` reaches only nodes on this machine",
             );
         }
-        if self.host.is_some() {
-            return refuse(
-                "connection",
-                "Distribution",
-                "with `Connection::Distribution`, the host of the node is always `localhost`: \
-                 remove the option `host`",
-            );
-        }
         Ok(())
     }
 
@@ -411,9 +403,11 @@ impl StartOptions {
 
     /// Validates `longnames` for a peer without the option `host`.
     fn verify_default_host_name(&self) -> Result<(), Error> {
-        // Two kinds of peers are not checked: `exec` may lead to another machine, and an Erlang
-        // node has its own default host.
-        let needs_domain = self.longnames == Some(true) && self.exec.is_none() && !self.is_erlang();
+        // `exec` may lead to another machine, and a node in an Erlang cluster has its own default
+        // host.
+        let has_other_default =
+            self.exec.is_some() || self.is_erlang() || self.connection.is_distribution();
+        let needs_domain = self.longnames == Some(true) && !has_other_default;
         if !needs_domain {
             return Ok(());
         }

@@ -3,6 +3,8 @@
 //!
 //! Beyond what the book lists, the other back ends differ in these points:
 //! - A report does not name a lack of memory or a core file.
+//! - The hint of a failed boot cannot tell whether a wrapper command has kept standard input from
+//!   the node.
 //! - A bundle has files outside a node's directory only if the node's options name them.
 //! - A failure of a shared `end` hook after nextest's exit is not printed.
 //!
@@ -83,4 +85,17 @@ pub(crate) fn reserved_ports() -> Vec<RangeInclusive<u16>> {
 
 pub fn read_process_trees(_: &[u32]) -> Vec<Vec<peer_report::facts::process::Process>> {
     Vec::new()
+}
+
+/// Has no values, because only Linux can open a further read end of a pipe.
+pub(crate) enum PipeBacklog {}
+
+impl PipeBacklog {
+    pub(crate) fn watch(_: &peer_base::os::byte_stream::ByteStream) -> Option<Self> {
+        None
+    }
+
+    pub(crate) fn has_unread_bytes(&self) -> bool {
+        match *self {}
+    }
 }

@@ -9,6 +9,7 @@ mod limits;
 mod machine;
 mod memory_usage;
 mod oom_kill;
+mod pipe_backlog;
 mod ports;
 mod process_titles;
 mod short_path;
@@ -27,6 +28,7 @@ pub(crate) use machine::{
     out_of_memory_kills,
 };
 pub(crate) use oom_kill::read_memory_at_kill;
+pub(crate) use pipe_backlog::PipeBacklog;
 #[cfg(hosts)]
 pub(crate) use ports::{default_interface, network_identity};
 pub(crate) use ports::{ephemeral_ports, is_udp_port_bound, reserved_ports};

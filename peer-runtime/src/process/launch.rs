@@ -11,6 +11,7 @@ use peer_base::os::file::own_executable_path;
 use peer_node::diag::error::Error;
 use peer_node::protocol::wire::{NODE_ONLY_ARG, NODE_WITH_MAIN_ARG};
 
+use crate::options::peer_kind::PeerKind;
 use crate::options::resolved::ResolvedOptions;
 use crate::options::{Connection, Exec, Input};
 use crate::os::process_tree::{OutputPipes, StdinMode};
@@ -66,11 +67,14 @@ fn base_request(options: &ResolvedOptions) -> SpawnRequest {
 }
 
 /// Checks the arguments that `post_process_args` has returned.
-fn check_processed_args(args: &[OsString], options: &ResolvedOptions) -> Result<(), Error> {
+pub(crate) fn check_processed_args(
+    args: &[OsString],
+    options: &ResolvedOptions,
+) -> Result<(), Error> {
     // Without `NODE_ONLY_ARG`, this executable would run `main` instead of becoming a node.
     // `NODE_WITH_MAIN_ARG` is not checked, because a wrapper command may embed it in another
     // argument.
-    let runs_own_executable = options.exec.is_none() && options.given.program.is_none();
+    let runs_own_executable = PeerKind::from_options(&options.given) == PeerKind::Node;
     if runs_own_executable && !args.iter().any(|arg| arg == NODE_ONLY_ARG) {
         return Err(Error::bad_option(format!(
             "`post_process_args` returned {args:?}: the argument `{NODE_ONLY_ARG}` is missing, \

@@ -197,6 +197,11 @@ impl OwningScope for Scope {
         Box::new(self.delay_end())
     }
 
+    #[cfg(erlang)]
+    fn enter_thread(&self) -> Box<dyn Any> {
+        Box::new(self.enter())
+    }
+
     fn until_ended(&self) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         Box::pin(self.peers().until_ended())
     }

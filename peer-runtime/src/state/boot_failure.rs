@@ -31,6 +31,7 @@ pub(crate) enum BootFailure {
 pub(crate) struct DownInBoot {
     pub(crate) phase: BootPhase,
     pub(crate) reason: Reason,
+    pub(crate) boot_spec_fate: BootSpecFate,
     pub(crate) explanation: Option<ExitExplanation>,
     /// Whether [`Peer::kill`](crate::Peer::kill) ended the process.
     pub(crate) by_kill: bool,
@@ -70,6 +71,19 @@ pub(crate) enum BootPhase {
     /// An Erlang node had printed nothing, and had not yet connected to the origin through Erlang
     /// distribution.
     JoiningCluster,
+    /// An Erlang node from the option `exec` had printed nothing, and was to be controlled over its
+    /// standard I/O.
+    ErlangBehindWrapper,
+}
+
+/// What has become of the boot specification, which the origin writes to a node's standard input.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum BootSpecFate {
+    Read,
+    /// Nothing has read it, although the wrapper in `exec` names an executable that would.
+    WithheldByWrapper,
+    /// Nothing has read it for an unknown reason, or the origin cannot tell.
+    Unknown,
 }
 
 impl BootFailure {
@@ -189,15 +203,34 @@ impl DownInBoot {
                  that started it; if the machine is busy, set `weight` on tests that start several \
                  nodes, so that fewer tests run at once"
             }
-            // Give this hint only after exit status 0 or a timeout. Any other exit status or a
+            (BootPhase::ErlangBehindWrapper, Reason::Exited(0 | 1) | Reason::BootTimeout) => {
+                "the node is controlled over its standard input and output, so a wrapper in `exec` \
+                 must pass both on, as `docker run -i` does. For a wrapper on this machine that \
+                 does not, such as `run_erl`, set `connection: Connection::Tcp(0)`"
+            }
+            (BootPhase::AwaitingHello { .. }, _)
+                if self.boot_spec_fate == BootSpecFate::WithheldByWrapper =>
+            {
+                "the node has not read its settings, which it gets on standard input with every \
+                 connection. The wrapper in `exec` must run it in the foreground and pass its \
+                 standard input on, which `run_erl`, `</dev/null` and `&` do not"
+            }
+            // Give these hints only after exit status 0 or a timeout. Any other exit status or a
             // signal means that the executable itself has failed.
             (
                 BootPhase::AwaitingHello { has_exec: true },
                 Reason::Exited(0) | Reason::BootTimeout,
             ) => {
-                "the executable did not call `peer_node::enter()`: make \
-                 `let _node = peer_node::enter();` the first line of its main. If you cannot \
-                 change the executable, start it with `program`, not `exec`"
+                if self.boot_spec_fate == BootSpecFate::Read {
+                    "the executable did not call `peer_node::enter()`: make \
+                     `let _node = peer_node::enter();` the first line of its main. If you cannot \
+                     change the executable, start it with `program`, not `exec`"
+                } else {
+                    "a node must call `peer_node::enter()`: make `let _node = peer_node::enter();` \
+                     the first line of its main. If you cannot change the executable, start it \
+                     with `program`, not `exec`. If a wrapper starts the node, it must pass its \
+                     standard input on"
+                }
             }
             (
                 BootPhase::AwaitingHello { has_exec: false }

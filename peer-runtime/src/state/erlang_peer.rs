@@ -75,12 +75,18 @@ impl ErlangPeer {
             cookie: local_node.cookie().to_owned(),
             epmd_port: local_node.epmd_port(),
         };
-        // Set the host to `localhost`, so that `Peer::node` returns the node's name in the cluster.
+        // Without the option `host`, the node has the host of its cluster.
+        let host = spec.host.as_deref().unwrap_or(local_node.host());
         BootSpec {
             transport,
-            host: Some("localhost".to_owned()),
+            host: Some(host.to_owned()),
             ..spec
         }
+    }
+
+    /// Whether the Erlang VM has reported the end of its boot. Its applications start after that.
+    pub(crate) fn has_booted(&self) -> bool {
+        self.node.get().is_some()
     }
 
     pub(crate) fn boot_problem(&self) -> Option<String> {

@@ -38,6 +38,10 @@ pub(crate) trait OwningScope: PeerOwner {
     /// Marks a start as in progress until the returned guard is dropped.
     fn track_start(&self) -> Box<dyn Any + Send>;
 
+    /// Makes the calling thread belong to the scope until the returned guard is dropped.
+    #[cfg(erlang)]
+    fn enter_thread(&self) -> Box<dyn Any>;
+
     /// Completes when the scope ends.
     fn until_ended(&self) -> Pin<Box<dyn Future<Output = ()> + Send>>;
 
@@ -108,6 +112,9 @@ pub(crate) struct LaunchSpec {
     /// The origin's working directory when the peer was first started.
     pub(crate) origin_dir: Option<Arc<Path>>,
     pub(crate) command_line: Arc<[OsString]>,
+    /// The command line of the first process with these options. Each start of an Erlang node adds
+    /// to `command_line`.
+    pub(crate) spawned_command_line: Arc<OnceLock<Arc<[OsString]>>>,
     pub(crate) owner: Arc<dyn OwningScope>,
     pub(crate) linked: bool,
     pub(crate) pool_thread: Option<PoolThread>,

@@ -140,7 +140,8 @@ pub enum WarningMessage {
     OutputNotRead { node: String, why: &'static str },
     /// A wait ended with an answer that may mean "not yet".
     UnclearAnswer { wait: String, answer: String },
-    /// A helper of the test has passed this text to `peer::warn`.
+    /// A helper of the test has passed this text to `peer::warn`, or it describes an option of an
+    /// Erlang node that means something else in OTP.
     Setup(String),
     /// A call has tested nothing.
     Call(CallWarning),

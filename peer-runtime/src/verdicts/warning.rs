@@ -146,6 +146,10 @@ pub enum Warning {
     /// - `fixtures` is written between two migration steps, but runs after both.
     /// - A migration function has returned a value that may hold a failure, and that `peer` cannot
     ///   examine.
+    ///
+    /// This kind also says that an option of an Erlang node does not do what it does in OTP: `args`
+    /// has a word that looks like a flag of `erl`, or a node that is not distributed has `host` or
+    /// `longnames: true`.
     Setup,
     /// A call has tested nothing, because of how the test is written. This warns even if the test
     /// has received the error:

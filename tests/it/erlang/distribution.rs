@@ -3,6 +3,7 @@
 use peer::erlang::{Atom, Erlang, own_node};
 use peer::prelude::*;
 use support::installed::installed;
+use support::listening::listeners;
 use support::{DEADLINE, SHORT, says};
 
 fn options() -> StartOptions {
@@ -67,6 +68,69 @@ async fn nodes_of_rust_and_erlang_call_each_other() -> peer::Result {
         assert_eq!(rust.call(ask_name, (name.clone(),)).await?, name);
     }
     Ok(())
+}
+
+#[peer_test(weight = 3)]
+async fn host_and_longnames_make_the_name_of_a_rust_node() -> peer::Result {
+    installed("erl", "erlang-base");
+    let short = ct_peer!(options().erlang(Erlang::new())).await?;
+    let long = ct_peer!(options().erlang(Erlang::new()).longnames(true)).await?;
+
+    for (options, host, ip, beam) in [
+        (
+            options().host("localhost"),
+            "localhost",
+            "127.0.0.1",
+            &short,
+        ),
+        (options().host("127.0.0.1"), "127.0.0.1", "127.0.0.1", &long),
+        (options().longnames(true), "127.0.0.1", "127.0.0.1", &long),
+        (options().host("127.0.0.4"), "127.0.0.4", "127.0.0.4", &long),
+    ] {
+        let rust = ct_peer!(options).await?;
+        let name = rust.node();
+        assert_eq!(name, format!("{}@{host}", rust.name()));
+
+        let own_name = format!("erpc:call('{name}', erlang, node, [])");
+        assert_eq!(beam.eval::<String>(own_name).await?, name);
+        assert_eq!(rust.call(ask_name, (beam.node(),)).await?, beam.node());
+
+        let addresses = listeners(rust.os_pid().unwrap());
+        let ips: Vec<_> = addresses.iter().map(|it| it.ip().to_string()).collect();
+        assert_eq!(ips, [ip]);
+    }
+    Ok(())
+}
+
+#[peer_test]
+async fn the_host_of_a_rust_node_must_be_on_this_machine() {
+    // No machine has this address, and the origin only tries to bind it.
+    let error = ct_peer!(options().host("192.0.2.1")).await.unwrap_err();
+    assert!(error.is_bad_option(), "{error}");
+    says(error, &["`host: \"192.0.2.1\"`", "not an address of this"]);
+}
+
+#[peer_test(weight = 2)]
+async fn messages_to_a_third_node_keep_their_order() -> peer::Result {
+    const COUNT: u32 = 2000;
+    installed("erl", "erlang-base");
+    let cluster = peer::erlang::node().start().await?;
+    let beam = ct_peer!(options().erlang(Erlang::new().cluster(&cluster))).await?;
+
+    // The first messages of each round must wait for a connection, and the later ones need not.
+    for _ in 0..5 {
+        let third = peer::erlang::node().cookie(cluster.cookie());
+        let third = third.start().await?;
+        let mut inbox = third.process();
+
+        for number in 0..COUNT {
+            beam.send(inbox.pid().clone(), number);
+        }
+        for number in 0..COUNT {
+            assert_eq!(inbox.receive::<u32>(DEADLINE).await?, number);
+        }
+    }
+    Ok(beam.stop().await?)
 }
 
 const LAST_MESSAGES: usize = 20;

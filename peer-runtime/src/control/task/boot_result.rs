@@ -1,5 +1,6 @@
 //! Reports the result of a boot to the code that waits for it.
 
+use std::ffi::OsString;
 use std::time::Duration;
 
 use peer_base::diag::reason::Reason;
@@ -9,13 +10,13 @@ use peer_node::diag::error::Error;
 use peer_report::foreign::log_lines::{LogLevel, ParsedLine};
 use tokio::sync::oneshot;
 
-use crate::options::BootNotify;
 use crate::options::peer_kind::PeerKind;
+use crate::options::{BootNotify, Connection};
 use crate::os::reached_limit;
 use crate::process::launch;
 use crate::readiness::ReadinessMonitor;
 use crate::snapshot::quoted_command_line;
-use crate::state::boot_failure::{BootFailure, BootPhase, DownInBoot};
+use crate::state::boot_failure::{BootFailure, BootPhase, BootSpecFate, DownInBoot};
 use crate::state::incarnation::Incarnation;
 use crate::util::cargo;
 use crate::verdicts::ending::ProcessEnding;
@@ -62,6 +63,7 @@ impl BootWaiter {
         peer: &Incarnation,
         readiness: Option<&ReadinessMonitor>,
         reason: &Reason,
+        boot_spec_fate: BootSpecFate,
     ) {
         // After a time-out, the origin may have sent requests to find out the server's protocol.
         // Prefer the output from before those.
@@ -71,8 +73,9 @@ impl BootWaiter {
         let is_error = |line: &str| ParsedLine::parse(line).level == LogLevel::Error;
 
         let failure = BootFailure::Down(DownInBoot {
-            phase: reached_phase(peer, readiness),
+            phase: reached_phase(peer, readiness, reason),
             reason: reason.clone(),
+            boot_spec_fate,
             explanation: peer.explanation(reason),
             by_kill: peer
                 .lifecycle
@@ -128,7 +131,11 @@ fn find_reached_limit(peer: &Incarnation) -> Option<String> {
 }
 
 /// Returns the phase that the boot had reached when it failed.
-fn reached_phase(peer: &Incarnation, readiness: Option<&ReadinessMonitor>) -> BootPhase {
+fn reached_phase(
+    peer: &Incarnation,
+    readiness: Option<&ReadinessMonitor>,
+    reason: &Reason,
+) -> BootPhase {
     if let Some(problem) = peer.erlang.boot_problem() {
         return BootPhase::Erlang(problem);
     }
@@ -145,9 +152,8 @@ fn reached_phase(peer: &Incarnation, readiness: Option<&ReadinessMonitor>) -> Bo
 
     let output = peer.console.last_lines();
     let has_exec = kind == PeerKind::Server;
-    let uses_distribution = peer.identity.options.connection.is_distribution();
-    if kind == PeerKind::Erlang && uses_distribution && output.is_empty() {
-        BootPhase::JoiningCluster
+    if let Some(phase) = phase_of_silent_erlang_node(peer, reason) {
+        phase
     } else if has_hello {
         BootPhase::AwaitingStarted { has_exec }
     } else if has_exec && output.contains(launch::NODE_FLAG_NAME) {
@@ -156,4 +162,24 @@ fn reached_phase(peer: &Incarnation, readiness: Option<&ReadinessMonitor>) -> Bo
     } else {
         BootPhase::AwaitingHello { has_exec }
     }
+}
+
+/// Returns the phase of an Erlang node that has printed nothing, if its connection suggests one.
+fn phase_of_silent_erlang_node(peer: &Incarnation, reason: &Reason) -> Option<BootPhase> {
+    let output = peer.console.tail_without_notes().last_lines(1);
+    if peer.identity.kind != PeerKind::Erlang || !output.is_empty() {
+        return None;
+    }
+
+    let options = &peer.identity.options;
+    if options.connection.is_distribution() {
+        // `post_process_args` may have dropped this flag, without which the node joins nothing.
+        let has_flag = |word: &OsString| word.to_string_lossy().contains("-origin");
+        let knows_origin = peer.identity.command_line.iter().any(has_flag);
+        return knows_origin.then_some(BootPhase::JoiningCluster);
+    }
+
+    let is_starting_applications = *reason == Reason::BootTimeout && peer.erlang.has_booted();
+    let is_wrapped = options.exec.is_some() && options.connection == Connection::StandardIo;
+    (is_wrapped && !is_starting_applications).then_some(BootPhase::ErlangBehindWrapper)
 }

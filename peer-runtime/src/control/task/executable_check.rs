@@ -9,7 +9,7 @@ use std::time::Duration;
 use peer_base::util::timeouts::Deadline;
 use peer_node::protocol::wire::NODE_WITH_MAIN_ARG;
 
-use crate::os::processes;
+use crate::os::{self, processes};
 use crate::state::incarnation::Incarnation;
 
 /// How long the origin waits after spawning an executable before it checks whether the executable
@@ -52,7 +52,13 @@ async fn is_certainly_no_node(peer: &Incarnation) -> bool {
 /// looks. Returns `false` if the executable cannot be read.
 fn lacks_node_runtime(pid: u32, program: &Path) -> bool {
     runs_directly(pid, program)
-        && executable_contains(pid, NODE_WITH_MAIN_ARG.as_bytes()).is_ok_and(|is_found| !is_found)
+        && file_contains(&processes::executable(pid), NODE_WITH_MAIN_ARG.as_bytes())
+            .is_ok_and(|is_found| !is_found)
+}
+
+/// Whether `path` is a regular file that has the argument for which every node looks.
+pub(super) fn contains_node_runtime(path: &Path) -> bool {
+    path.is_file() && file_contains(path, NODE_WITH_MAIN_ARG.as_bytes()).unwrap_or(false)
 }
 
 /// Whether the process executes `program` directly, as opposed to an interpreter that runs
@@ -63,9 +69,8 @@ fn runs_directly(pid: u32, program: &Path) -> bool {
         .is_some_and(|first| first == program.as_os_str().as_encoded_bytes())
 }
 
-/// Whether the executable of a process contains `text`.
-fn executable_contains(pid: u32, text: &[u8]) -> io::Result<bool> {
-    let mut file = File::open(processes::executable(pid))?;
+fn file_contains(path: &Path, text: &[u8]) -> io::Result<bool> {
+    let mut file = File::open(path)?;
     let mut block = Vec::with_capacity(READ_BLOCK_BYTES + text.len());
     loop {
         // Keep the tail of the previous block, because `text` may span two blocks.
@@ -78,7 +83,7 @@ fn executable_contains(pid: u32, text: &[u8]) -> io::Result<bool> {
         if bytes_read == 0 {
             return Ok(false);
         }
-        if block.windows(text.len()).any(|window| window == text) {
+        if os::find_bytes(&block, text).is_some() {
             return Ok(true);
         }
     }

@@ -1,13 +1,9 @@
 //! The values that differ for each start of an Erlang node, and the command line built from them.
 //!
-//! The user's `post_process_args` runs only once, before these values are known. The per-start
-//! flags are therefore inserted afterwards, into the arguments that `post_process_args` returned.
-//!
 //! Only this file defines the order of the per-start flags. `erlang` collects their values as data.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;
 
 use crate::options::EnvValue;
@@ -97,7 +93,7 @@ impl StartFlags {
     }
 
     /// Returns the arguments that this start adds to `base_args`.
-    fn flags(&self, base_args: &[OsString]) -> Vec<OsString> {
+    pub(crate) fn flags(&self, base_args: &[OsString]) -> Vec<OsString> {
         let mut args = Vec::new();
         self.add_distribution_flags(&mut args, base_args);
         self.add_release_flags(&mut args);
@@ -198,64 +194,25 @@ impl StartFlags {
     }
 }
 
-/// Returns `args` with `flags` inserted after [`ANCHOR_ARGS`], or appended if `post_process_args`
-/// has removed the anchor.
+/// Returns `args` with `flags` inserted after [`ANCHOR_ARGS`], which every base request has.
 fn insert_after_anchor(args: &[OsString], flags: Vec<OsString>) -> Vec<OsString> {
-    let anchor_start = args
+    let anchor_end = args
         .windows(ANCHOR_ARGS.len())
-        .position(|words| words == ANCHOR_ARGS);
-    if let Some(anchor_start) = anchor_start {
-        let (before, after) = args.split_at(anchor_start + ANCHOR_ARGS.len());
-        return [before, &flags, after].concat();
-    }
+        .position(|words| words == ANCHOR_ARGS)
+        .map_or(args.len(), |start| start + ANCHOR_ARGS.len());
 
-    // `post_process_args` may have joined the arguments into one shell command, so also search
-    // inside each argument.
-    let mut args = args.to_vec();
-    for arg in &mut args {
-        if let Some(command) = insert_into_shell_command(arg, &flags) {
-            *arg = command;
-            return args;
-        }
-    }
-
-    args.extend(flags);
-    args
-}
-
-/// Returns `command` with the quoted `flags` after [`ANCHOR_ARGS`], or `None` if it has no anchor.
-fn insert_into_shell_command(command: &OsStr, flags: &[OsString]) -> Option<OsString> {
-    let command = command.as_bytes();
-    let anchor = ANCHOR_ARGS.join(" ");
-    let anchor_start = command
-        .windows(anchor.len())
-        .position(|text| text == anchor.as_bytes())?;
-    let (before, after) = command.split_at(anchor_start + anchor.len());
-
-    let mut result = before.to_vec();
-    for flag in flags {
-        result.push(b' ');
-        result.extend_from_slice(shell_quote(flag).as_bytes());
-    }
-    result.extend_from_slice(after);
-    Some(OsString::from_vec(result))
+    let (before, after) = args.split_at(anchor_end);
+    [before, &flags, after].concat()
 }
 
 fn set_variable(name: &str, value: impl Into<OsString>) -> (OsString, EnvValue) {
     (name.into(), EnvValue::Set(value.into()))
 }
 
-/// Quotes `word` as a single shell word. A word with a NUL byte is returned unchanged, because
-/// spawning rejects it later.
-pub(super) fn shell_quote(word: &OsStr) -> OsString {
-    match shlex::bytes::try_quote(word.as_bytes()) {
-        Ok(quoted) => OsStr::from_bytes(&quoted).to_owned(),
-        Err(_) => word.to_owned(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::ffi::OsStr;
+
     use super::*;
     use crate::os::process_tree::StdinMode;
 
@@ -355,20 +312,6 @@ mod tests {
             "/n/dump"
         );
         assert_eq!(request.program, PathBuf::from("/otp/erl"));
-    }
-
-    #[test]
-    fn flags_are_quoted_in_a_line_for_a_shell() {
-        let start = StartFlags {
-            elixir_libraries: vec!["/my lib".into()],
-            ..StartFlags::default()
-        };
-        let args = |args| start.spawn_request(&base(args, &[])).args;
-        assert_eq!(
-            args(&["-c", "erl -user peer -x"]),
-            ["-c", "erl -user peer -pa '/my lib' -x"]
-        );
-        assert_eq!(args(&["-x"]), ["-x", "-pa", "/my lib"]);
     }
 
     #[test]

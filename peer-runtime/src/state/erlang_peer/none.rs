@@ -15,6 +15,10 @@ impl ErlangPeer {
         spec
     }
 
+    pub(crate) fn has_booted(&self) -> bool {
+        false
+    }
+
     pub(crate) fn boot_problem(&self) -> Option<String> {
         None
     }

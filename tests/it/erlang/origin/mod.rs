@@ -9,8 +9,10 @@ mod ends;
 mod hangs;
 mod input_and_output;
 mod otp_lookup;
+mod otp_options;
 mod settings;
 mod signals;
+mod wrappers;
 
 use peer::erlang::Erlang;
 use peer::prelude::*;

@@ -153,3 +153,48 @@ async fn post_process_args_quotes_for_a_shell() -> peer::Result {
     }
     Ok(())
 }
+
+/// Skips the test where the origin cannot see whether a node has read its standard input.
+#[cfg(unix)]
+fn skip_on_portable_back_end() {
+    if !cfg!(target_os = "linux") || option_env!("PEER_BUILD_PORTABLE").is_some() {
+        peer::skip("this needs the back end for Linux");
+    }
+}
+
+#[cfg(unix)] // Needs a POSIX shell.
+#[peer_test(leaks = "report")]
+async fn a_wrapper_that_takes_away_standard_input_is_named() {
+    skip_on_portable_back_end();
+    for script in [r#"exec "$@" </dev/null"#, r#""$@" & wait"#, r#""$@" &"#] {
+        for connection in CONNECTIONS {
+            let start = ct_peer!({ exec: prefix(script), connection: connection });
+            let error = support::refused(start).await.to_string();
+            says(&error, &["the node has not read its settings"]);
+            assert!(!error.contains("enter()"), "{error}");
+        }
+    }
+}
+
+#[cfg(unix)] // Needs a POSIX shell.
+#[peer_test]
+async fn a_wrapper_that_reads_standard_input_is_not_blamed() {
+    skip_on_portable_back_end();
+    // To the origin, this looks like an executable that reads its settings and never calls `enter`.
+    let start = ct_peer!({ exec: prefix("cat >/dev/null"), connection: Connection::Tcp(0) });
+    let error = support::refused(start).await.to_string();
+    says(&error, &["did not call `peer_node::enter()`"]);
+    assert!(!error.contains("standard input"), "{error}");
+}
+
+/// `nohup` replaces standard input only if that is a terminal.
+#[cfg(unix)] // Needs Unix programs.
+#[peer_test]
+async fn a_node_boots_behind_nohup() -> peer::Result {
+    for connection in CONNECTIONS {
+        let exec = ("nohup", [this_executable()]);
+        let peer = ct_peer!({ exec: exec, connection: connection }).await?;
+        assert_is_node_of_this_build(&peer).await?;
+    }
+    Ok(())
+}
