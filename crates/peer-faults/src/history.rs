@@ -51,7 +51,7 @@ pub use client::{Client, Invocation};
 pub use handle::History;
 pub(crate) use handle::install_observer;
 pub(crate) use log::{ClientTiming, HistoryOwner};
-pub(crate) use outage::{Outage, Requests};
+pub(crate) use outage::{Outage, RequestGroup, Requests};
 pub use peer_history::{
     Checker, Counterexample, Custom, Isolation, KeyValue, KeyValueInput, Lists, Log, LogInput,
     LogOutput, Model, Operation, Outcome, RegisterInput, RegisterOutput, Registers, Set, SetInput,

@@ -7,8 +7,8 @@
 // 1. `builder` takes the settings of the test. It gets a `schedule` from `drawing`, or has `file`
 //    parse one.
 // 2. `player` plays that schedule. Its `scheduler` decides when each fault begins and ends, and
-//    waits for `recovery` and for the end of `outages` between faults. Its `runner` has `nodes`
-//    inject and heal each fault.
+//    waits for `recovery` and for the end of `outages` and `partial_outages` between faults. Its
+//    `runner` has `nodes` inject and heal each fault.
 // 3. `trial` records each `injection`, for the report, the shrinker and the campaign. `coverage`
 //    and `untested` warn of the faults that tested nothing.
 
@@ -23,6 +23,7 @@ mod injection;
 mod invalid_fault;
 mod nodes;
 mod outages;
+mod partial_outages;
 mod player;
 mod recovery;
 mod resolved_target;

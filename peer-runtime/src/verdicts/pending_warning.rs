@@ -26,7 +26,7 @@ pub enum WarningMessage {
     UncheckedHistory { was_checked_before: bool },
     /// A history is valid, but the checker has found this gap in what it covers.
     InHistory(String),
-    /// The same for a gap that a test that is right can have.
+    /// A gap in what a history covers, or an outage, that a test that is right can have.
     HistoryNote(String),
     /// The requests of a history have waited for each other, because this call does not share its
     /// object.

@@ -90,7 +90,8 @@ pub enum Warning {
     ///
     /// If requests have waited for each other in [`Remote::with`](crate::Remote::with), the line
     /// begins with `note (history)`, and fails no strict test. So does the line about a kind of
-    /// request that hardly succeeded, because the clients sent it after other requests had failed.
+    /// request that hardly succeeded, because the clients sent it after other requests had failed,
+    /// and the line about reads or single clients that had no success between two faults.
     History,
     /// A fault never ran, or had no effect:
     /// - The workload of the nemesis ended before the fault, or the fault's nodes were down or

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::future::{pending, ready};
+use std::process::Command;
 
 use peer::history::{History, Registers};
 use peer::prelude::*;
@@ -151,4 +152,58 @@ async fn an_outage_is_a_warning() {
         .passed()
         .text();
     says(&report, &["warning (history)", "before the first fault"]);
+}
+
+/// Runs a strict subject, which must pass, and returns its notes.
+fn notes_of(mut subject: Command) -> Vec<String> {
+    let report = run(&mut subject).passed().text();
+    let notes = report
+        .lines()
+        .filter(|line| line.contains("note (history)"));
+    notes.map(str::to_owned).collect()
+}
+
+#[track_caller]
+fn assert_only_note(subject: Command, parts: &[&str]) {
+    let notes = notes_of(subject);
+    assert_eq!(notes.len(), 1, "{notes:?}");
+    says(&notes[0], parts);
+}
+
+#[peer_test]
+async fn a_hang_of_only_the_reads_is_a_note() {
+    assert_only_note(
+        under_main!("reads_hang_until_the_kill"),
+        &[": all reads had no success", "deadlock"],
+    );
+}
+
+#[peer_test]
+async fn a_hang_of_only_one_client_is_a_note() {
+    assert_only_note(
+        under_main!("one_client_hangs_until_the_kill"),
+        &[": the requests of client 1 had", "deadlock"],
+    );
+}
+
+#[peer_test]
+async fn a_hang_of_only_the_writes_of_one_client_is_a_note() {
+    assert_only_note(
+        under_main!("the_writes_of_one_client_hang_until_the_kill"),
+        &[": the changes of client 1 had", "deadlock"],
+    );
+}
+
+#[peer_test]
+async fn a_request_that_has_hung_since_the_last_fault_is_a_note() {
+    assert_only_note(
+        under_main!("one_request_hangs_until_the_kill"),
+        &[": the requests of client 1 had", "`custom poke 0 for 1ms`"],
+    );
+}
+
+#[peer_test]
+async fn a_client_that_catches_up_and_a_rare_read_that_fails_get_no_note() {
+    let notes = notes_of(under_main!("a_client_catches_up_and_another_reads_seldom"));
+    assert!(notes.is_empty(), "{notes:?}");
 }

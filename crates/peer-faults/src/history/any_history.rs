@@ -13,7 +13,7 @@ use peer_history::{CheckResult, Checker, Limits, Op, Verdict, file};
 use tokio::sync::oneshot;
 
 use super::log::{ClientTiming, OperationLog};
-use super::outage::{Outage, Requests};
+use super::outage::{Outage, RequestGroup, Requests};
 use super::unsent;
 
 /// The time limit for the check of a history whose test has already failed.
@@ -44,6 +44,16 @@ pub(crate) trait AnyHistory: Send + Sync {
     /// Returns the current outage among the `requests` that began after `since`. Clients that have
     /// stopped have none.
     fn find_outage(&self, since: Instant, requests: Requests) -> Option<Outage>;
+
+    /// Returns the current outage of a part of the running workload, counted from `since` at the
+    /// earliest. Unlike `find_outage`, this includes the requests that have waited since before.
+    fn find_partial_outage(&self, since: Instant, group: RequestGroup) -> Option<Outage>;
+
+    /// Returns the number of clients, or `None` if `History::clients` is not running.
+    fn client_count(&self) -> Option<usize>;
+
+    /// Counts the operations of `group` that have succeeded.
+    fn count_successes(&self, group: RequestGroup) -> usize;
 
     /// Makes `Client::key` revisit the old keys.
     fn revisit_old_keys(&self);
@@ -183,6 +193,18 @@ impl<C: Checker> AnyHistory for Mutex<OperationLog<C>> {
 
     fn find_outage(&self, since: Instant, requests: Requests) -> Option<Outage> {
         self.lock().find_outage(since, requests)
+    }
+
+    fn find_partial_outage(&self, since: Instant, group: RequestGroup) -> Option<Outage> {
+        self.lock().find_partial_outage(since, group)
+    }
+
+    fn client_count(&self) -> Option<usize> {
+        self.lock().workload.upgrade().map(|count| *count)
+    }
+
+    fn count_successes(&self, group: RequestGroup) -> usize {
+        self.lock().count_successes(group)
     }
 
     fn set_client_timing(&self, timing: ClientTiming) {

@@ -1,6 +1,6 @@
 //! The operations that a history and its clients share.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::mem::{self, Discriminant};
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
@@ -16,7 +16,7 @@ use tokio::sync::watch;
 
 use super::choices::Choices;
 use super::keys;
-use super::outage::{self, Outage, Requests};
+use super::outage::{self, Outage, RequestGroup, Requests};
 use super::retries::Retries;
 
 const DEFAULT_LIMITS: Limits = Limits {
@@ -87,12 +87,16 @@ pub(super) struct OperationLog<C: Checker> {
     /// The time of the last event.
     last_timestamp: Duration,
     pub(super) operations: Vec<Op<C>>,
+    /// The indexes of the operations that their clients still wait for.
+    running: BTreeSet<usize>,
     /// The beginnings of the operations that their clients have dropped without an outcome.
     dropped: HashSet<Duration>,
     /// The indexes of the unknown operations whose requests seem to have sent nothing.
     pub(super) seemingly_unsent: Vec<usize>,
     /// How many of the operations have succeeded.
     pub(super) successes: usize,
+    /// The same count for the reads and for the changes of each client.
+    successes_by_group: HashMap<RequestGroup, usize>,
     /// For each client, when its last successful operation began.
     last_successes: HashMap<usize, Duration>,
     pub(super) choices: Choices,
@@ -140,9 +144,11 @@ impl<C: Checker> OperationLog<C> {
             offset: Duration::ZERO,
             last_timestamp: last_end.unwrap_or_default(),
             operations,
+            running: BTreeSet::new(),
             dropped: HashSet::new(),
             seemingly_unsent: Vec::new(),
             successes: 0,
+            successes_by_group: HashMap::new(),
             last_successes: HashMap::new(),
             choices: Choices::new(C::SPANS_KEYS),
             workload: Weak::new(),
@@ -193,8 +199,10 @@ impl<C: Checker> OperationLog<C> {
 
         let mut operation = Operation::begun(client, key, input, self.next_timestamp());
         operation.is_final = is_final;
+        let index = self.operations.len();
         self.operations.push(operation);
-        self.operations.len() - 1
+        self.running.insert(index);
+        index
     }
 
     pub(super) fn end(&mut self, index: usize, outcome: Outcome<C::Output>) {
@@ -212,6 +220,9 @@ impl<C: Checker> OperationLog<C> {
         }
 
         self.successes += 1;
+        let group = RequestGroup::of_operation::<C>(operation);
+        *self.successes_by_group.entry(group).or_default() += 1;
+
         let last_success = self.last_successes.entry(operation.client).or_default();
         *last_success = operation.begin.max(*last_success);
         if let Some(warning) = self.warnings.silent.remove(&operation.client) {
@@ -219,8 +230,9 @@ impl<C: Checker> OperationLog<C> {
         }
     }
 
-    /// Records that the client no longer waits for this operation, unless it has ended.
+    /// Records that the client no longer waits for this operation, which may have ended.
     pub(super) fn record_drop(&mut self, index: usize) {
+        self.running.remove(&index);
         let operation = &self.operations[index];
         if !operation.is_ok() && !operation.is_error() {
             self.dropped.insert(operation.begin);
@@ -349,18 +361,58 @@ impl<C: Checker> OperationLog<C> {
             return None;
         }
 
-        let since = since.saturating_duration_since(self.created_at);
-        let first = self
-            .operations
-            .partition_point(|operation| operation.begin < since);
-        let operations = &self.operations[first..];
         outage::find::<C>(
-            operations,
+            self.operations[self.count_begun_before(since)..].iter(),
             &self.dropped,
-            requests,
+            RequestGroup::of_all_clients(requests),
             self.created_at,
             Instant::now(),
         )
+    }
+
+    /// Returns the current outage of a part of the running workload, counted from `since` at the
+    /// earliest.
+    pub(super) fn find_partial_outage(
+        &self,
+        since: Instant,
+        group: RequestGroup,
+    ) -> Option<Outage> {
+        if self.workload.strong_count() == 0 {
+            return None;
+        }
+
+        // A client that hangs in an earlier request has no later one. But if the schedule has made
+        // the clients patient, it means them to wait for the replies that a fault has lost.
+        let first = self.count_begun_before(since);
+        let earlier_indexes = match self.client_timing.patience {
+            Some(_) => 0..0,
+            None => 0..first,
+        };
+        let still_running = self
+            .running
+            .range(earlier_indexes)
+            .map(|&index| &self.operations[index]);
+        let operations = still_running
+            .chain(&self.operations[first..])
+            .filter(|operation| group.includes(RequestGroup::of_operation::<C>(operation)));
+
+        let now = Instant::now();
+        let outage = outage::find::<C>(operations, &self.dropped, group, self.created_at, now)?;
+        Some(outage.counted_from(since))
+    }
+
+    fn count_begun_before(&self, moment: Instant) -> usize {
+        let moment = moment.saturating_duration_since(self.created_at);
+        self.operations
+            .partition_point(|operation| operation.begin < moment)
+    }
+
+    pub(super) fn count_successes(&self, group: RequestGroup) -> usize {
+        self.successes_by_group
+            .iter()
+            .filter(|(part, _)| group.includes(**part))
+            .map(|(_, count)| count)
+            .sum()
     }
 
     /// Returns the clients of the running workload that have no successful operation that began

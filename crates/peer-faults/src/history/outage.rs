@@ -1,4 +1,5 @@
-//! Finds out whether the latest requests of a history have all gone without success.
+//! Finds out whether the latest requests of a history, or those of one kind or one client, have all
+//! gone without success.
 //!
 //! ```text
 //! client 0   [ok] [ok]   [error]  [error]  [waiting ..
@@ -15,12 +16,51 @@ use peer_history::{Checker, Op};
 /// an outage is unusual only if it exceeds this time plus twice that of the last success.
 const ORDINARY_DELAY: Duration = Duration::from_millis(100);
 
-/// The requests that an outage is about.
-#[derive(Clone, Copy, Debug, PartialEq)]
+/// The kind of request that an outage is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Requests {
     All,
     /// The requests that may change the state, such as writes.
     Changes,
+    /// The requests that are no changes.
+    Reads,
+}
+
+/// A part of the requests of a workload.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct RequestGroup {
+    pub(crate) requests: Requests,
+    /// `None` stands for all clients.
+    pub(crate) client: Option<usize>,
+}
+
+impl RequestGroup {
+    pub(crate) fn of_all_clients(requests: Requests) -> Self {
+        Self {
+            requests,
+            client: None,
+        }
+    }
+
+    /// Returns the smallest group that has this operation.
+    pub(super) fn of_operation<C: Checker>(operation: &Op<C>) -> Self {
+        let requests = if C::changes(&operation.input, None) {
+            Requests::Changes
+        } else {
+            Requests::Reads
+        };
+        Self {
+            requests,
+            client: Some(operation.client),
+        }
+    }
+
+    /// Whether each request of `other` belongs to this group.
+    pub(crate) fn includes(self, other: Self) -> bool {
+        let has_kind = self.requests == Requests::All || self.requests == other.requests;
+        let has_client = self.client.is_none() || self.client == other.client;
+        has_kind && has_client
+    }
 }
 
 /// A time, up to now, in which clients have made requests and none has succeeded.
@@ -40,21 +80,31 @@ impl Outage {
     pub(crate) fn is_unusual(&self) -> bool {
         self.tried_for > ORDINARY_DELAY + 2 * self.last_latency
     }
+
+    /// Leaves out the time before `since`.
+    pub(super) fn counted_from(self, since: Instant) -> Self {
+        let left_out = since.saturating_duration_since(self.began);
+        Self {
+            began: self.began + left_out,
+            tried_for: self.tried_for.saturating_sub(left_out),
+            ..self
+        }
+    }
 }
 
-/// Returns the outage at the end of `operations`, whose times count from `created_at`. `dropped` has
-/// the beginnings of those that their clients have given up.
-pub(super) fn find<C: Checker>(
-    operations: &[Op<C>],
+/// Returns the outage of `group` at the end of `operations`, whose times count from `created_at`.
+/// `dropped` has the beginnings of those that their clients have given up.
+pub(super) fn find<'a, C: Checker>(
+    operations: impl DoubleEndedIterator<Item = &'a Op<C>> + Clone,
     dropped: &HashSet<Duration>,
-    requests: Requests,
+    group: RequestGroup,
     created_at: Instant,
     now: Instant,
 ) -> Option<Outage> {
     let is_selected =
-        |operation: &Op<C>| requests == Requests::All || C::changes(&operation.input, None);
+        |operation: &Op<C>| group.includes(RequestGroup::of_operation::<C>(operation));
     let last_success = operations
-        .iter()
+        .clone()
         .filter(|operation| operation.is_ok() && is_selected(operation))
         .max_by_key(|operation| operation.end);
     let last_success_at = last_success.map_or(Duration::ZERO, |success| success.end);
@@ -63,7 +113,7 @@ pub(super) fn find<C: Checker>(
     let mut attempts = Vec::new();
     let mut tried_until = Duration::ZERO;
     let mut seen_clients = HashSet::new();
-    for operation in operations.iter().rev() {
+    for operation in operations.rev() {
         // A client that has begun another operation may have dropped this one.
         let is_clients_latest = seen_clients.insert(operation.client);
         if operation.is_ok() || !is_selected(operation) {
@@ -122,7 +172,8 @@ mod tests {
     fn unusual_since(operations: &[Op<Numbers>], requests: Requests, now_ms: u64) -> Option<u128> {
         let created_at = Instant::now();
         let now = created_at + Duration::from_millis(now_ms);
-        let outage = find::<Numbers>(operations, &HashSet::new(), requests, created_at, now)?;
+        let group = RequestGroup::of_all_clients(requests);
+        let outage = find::<Numbers>(operations.iter(), &HashSet::new(), group, created_at, now)?;
         outage
             .is_unusual()
             .then(|| (outage.began - created_at).as_millis())
@@ -190,7 +241,8 @@ mod tests {
         let created_at = Instant::now();
         let now = created_at + Duration::from_secs(60);
         let is_unusual = |dropped: HashSet<Duration>| {
-            find::<Numbers>(&operations, &dropped, Requests::Changes, created_at, now)
+            let changes = RequestGroup::of_all_clients(Requests::Changes);
+            find::<Numbers>(operations.iter(), &dropped, changes, created_at, now)
                 .is_some_and(|outage| outage.is_unusual())
         };
 

@@ -81,7 +81,8 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// 3. It looks up the [roles](Self::role).
 /// 4. If the clients have an *outage*, it waits for the end of that, and looks the roles up again.
 ///    In an outage, all requests, or all that change the state, have failed or hung for more than
-///    100 ms plus twice the time that the last success took.
+///    100 ms plus twice the time that the last success took. It also waits for the end of a
+///    [partial outage](#partial-outages).
 /// 5. It injects the fault, and lets it [last](Self::lasting).
 /// 6. It heals the fault, and restarts the nodes that it has killed.
 ///
@@ -91,15 +92,35 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// whole [`recovery`](Self::recovery) time. A test that passes prints its seed, and counts its
 /// faults and operations.
 ///
+/// # Partial outages
+///
+/// In a *partial outage*, all reads fail or hang while changes succeed, or one client has no success
+/// with its reads, its changes or both. The nemesis then waits up to 3 s for a success, before a
+/// fault and at the end of the run. If the clients keep trying and have none, the test prints a
+/// line that begins with `note (history)`, and the faults go on. The note names the requests and
+/// the last fault, and the nemesis does not wait for those requests again.
+///
+/// The note fails no strict test, because a healthy system can look the same: a read may be a long
+/// poll or wait for a lease, and a client may be bound to a node that is still catching up. Unless
+/// your system has such a reason, the note shows a hang.
+///
+/// No such wait begins while the earlier ones have taken more than 3 s plus a tenth of the run. A
+/// test that allows [`Warning::History`] has neither the waits nor the notes.
+///
 /// # What a pass shows
 ///
 /// A pass does not show that a system has no bug. The default faults and the rounds of a campaign
 /// were tuned on bugs that were planted on purpose, and find other bugs less often.
 ///
-/// A kill can also end a hang before the nemesis has noticed it as an outage. The test then passes
-/// without a warning. That can happen if the hang begins just before a fault, if it holds up only
-/// some clients or only reads, or if the fault does not wait for progress, as with a
-/// [trigger](Fault::when) or [`progress(0)`](Self::progress).
+/// A fault can also end a hang before the nemesis has noticed it. The test then passes without a
+/// warning or a note. That can happen in these cases:
+///
+/// - The hang begins just before the fault.
+/// - The fault does not wait for progress, as with a [trigger](Fault::when) or
+///   [`progress(0)`](Self::progress).
+/// - Each client still has successes of each kind, as when one node hangs and the clients choose a
+///   node for each request. To notice that hang, bind each client to one node.
+/// - Earlier partial outages have used up the time for such waits.
 ///
 /// # Repeating a failure
 ///

@@ -378,9 +378,10 @@ impl Fault {
     /// [delay](Self::after), a [custom](Self::custom) fault, a fault on a [role](Self::of), a
     /// `pause`, `slow` or `skip_clock`.
     ///
-    /// With a seed that this release has not chosen, such as 7, the fault has a random delay of up
-    /// to 50 ms, and so seldom holds the sync. To hold the sync with any seed, add
-    /// `.after(Duration::ZERO..Duration::ZERO)`.
+    /// The default delay depends on the seed. There is none with the seeds that `peer` chooses,
+    /// which have 16 digits and begin with `4000`, `5000` or `6000`. With any other seed, such as
+    /// `PEER_SEED=7`, the fault has a random delay of up to 50 ms, and so seldom holds the sync. To
+    /// hold the sync with any seed, add `.after(Duration::ZERO..Duration::ZERO)`.
     pub fn when_synced(self, pattern: impl Into<String>) -> Self {
         Self {
             event: Some(Event::Sync(SyncMoment::After, pattern.into())),

@@ -6,6 +6,8 @@
 //!
 //! An outage is a warning, because a workload that is right can cause one, for example by stopping
 //! its nodes. If that warning fails the test, the run ends at once, while the nodes still hang.
+//!
+//! This file is about all requests and all changes. `partial_outages` is about smaller groups.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -55,6 +57,7 @@ impl WatchedOutage {
         let what = match self.requests {
             Requests::All => "no operation succeeded",
             Requests::Changes => "the cluster accepted no change",
+            Requests::Reads => "the cluster answered no read",
         };
         let when = match &self.gap.last_faults {
             Some(faults) => {
@@ -106,7 +109,7 @@ impl<'a> OutageWatch<'a> {
     }
 
     /// A wait would only slow down a test that allows the warning, or that already has it.
-    fn is_worth_waiting(&self) -> bool {
+    pub(super) fn is_worth_waiting(&self) -> bool {
         let judgement = self.recovery.judge_history_warning();
         !matches!(judgement, IncidentJudgement::Expected) && !self.has_warned.get()
     }

@@ -6,7 +6,7 @@
 //! the runner heals all faults at once. If the schedule has busy clients, a fourth future tells
 //! them of the changes of the cluster.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use peer_base::util::io_thread;
@@ -24,6 +24,7 @@ use super::nodes::inject::Injector;
 use super::nodes::roles::Roles;
 use super::nodes::{changes, crashes};
 use super::outages::OutageWatch;
+use super::partial_outages::PartialOutageWatch;
 use super::recovery::{Recovery, Stall};
 use super::runner::FaultRunner;
 use super::schedule::{Action, Schedule, Step, Target};
@@ -182,10 +183,11 @@ impl<'a> Player<'a> {
             roles: &self.roles,
             recovery: &self.recovery,
             outages: OutageWatch::new(&self.recovery),
+            partial_outages: PartialOutageWatch::new(&self.recovery, &injector.board),
             board: &injector.board,
             evidence: &injector.evidence,
             requests: request_sender,
-            deadline: Deadline::after(plan.time_limit),
+            deadline: Cell::new(Deadline::after(plan.time_limit)),
             round_log: self.trial.round().map(|round| &round.log),
             needs_another_pass: &|passes| self.review_passes(schedule, passes),
             recovered_gap: RefCell::default(),

@@ -24,7 +24,7 @@ use crate::history::{AnyHistory, ChangeCounts, ClientTiming, find_violation};
 /// another number.
 pub(super) const DEFAULT_PROGRESS: usize = 20;
 /// How long a client may stay silent at the end of a run, and how long an outage may last. This
-/// applies only if these are warnings that do not fail the test.
+/// applies only if these are notes, or warnings that do not fail the test.
 const GRACE_BEFORE_WARNING: Duration = Duration::from_secs(3);
 /// So many changes must fail before the cluster counts as accepting none. One failure proves
 /// nothing, because its connection may have broken during the fault.
@@ -202,16 +202,11 @@ impl Recovery {
     /// Warns of each client that has not succeeded since `faults` were healed at `healed_at`. The
     /// progress of the other clients would hide such a client.
     pub(super) async fn warn_of_silent_clients(&self, healed_at: Instant, faults: &str) {
-        let histories = self.histories();
-        let have_all_succeeded = async || {
-            histories
-                .iter()
-                .all(|history| history.silent_clients(healed_at).is_empty())
-        };
+        let have_all_succeeded = async || !self.has_silent_clients(healed_at);
         let deadline = Deadline::after(self.time_until_warning());
         io_thread::within(deadline, eventually(UNLIMITED, have_all_succeeded)).await;
 
-        for history in &histories {
+        for history in self.histories() {
             history.warn_of_silent_clients(healed_at, &format!("{faults} had ended"));
         }
     }
@@ -226,8 +221,19 @@ impl Recovery {
         // So it gets the whole recovery time if the warning would fail the test.
         match self.judge_history_warning() {
             IncidentJudgement::Fails(_) => self.limit,
-            _ => self.limit.min(GRACE_BEFORE_WARNING),
+            _ => self.time_until_note(),
         }
+    }
+
+    /// Returns how long clients may go without a success before a line that fails no test.
+    pub(super) fn time_until_note(&self) -> Duration {
+        self.limit.min(GRACE_BEFORE_WARNING)
+    }
+
+    pub(super) fn has_silent_clients(&self, since: Instant) -> bool {
+        self.histories()
+            .iter()
+            .any(|history| !history.silent_clients(since).is_empty())
     }
 
     /// Builds the error for a stall of `nodes`. It also checks the histories, because the test will

@@ -20,7 +20,7 @@
 //! But those faults may be the very reason for the wait. So each such wait has a limit, after which
 //! the scheduler goes on or lets the faults end.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -39,6 +39,7 @@ use super::nodes::evidence::FaultEvidence;
 use super::nodes::roles::{self, Roles};
 use super::nodes::triggers::{self, ArmedSteps, EventSource, NodeEvent};
 use super::outages::{Gap, OutageWatch};
+use super::partial_outages::PartialOutageWatch;
 use super::recovery::{DEFAULT_PROGRESS, Recovery, Stall};
 use super::resolved_target::{ResolvedTarget, holders_by_rank};
 use super::schedule::{Event, RoleHolder, Schedule, Step, Target};
@@ -78,12 +79,13 @@ pub(super) struct Scheduler<'a, 'r, 'e> {
     pub(super) roles: &'a Roles<'r>,
     pub(super) recovery: &'a Recovery,
     pub(super) outages: OutageWatch<'a>,
+    pub(super) partial_outages: PartialOutageWatch<'a>,
     pub(super) board: &'a Board,
     pub(super) evidence: &'a RefCell<FaultEvidence<'e>>,
     /// The runner ends when this sender has been dropped and all faults are healed.
     pub(super) requests: mpsc::UnboundedSender<InjectRequest>,
     /// After this time, no further fault begins.
-    pub(super) deadline: Deadline,
+    pub(super) deadline: Cell<Deadline>,
     /// In a round of a campaign, the log that gets each line and each sync of the nodes.
     pub(super) round_log: Option<&'a Mutex<RoundLog>>,
     /// Decides whether another pass follows, given the number of completed passes.
@@ -222,6 +224,11 @@ impl Scheduler<'_, '_, '_> {
                 .warn_of_silent_clients(healed_at, &faults)
                 .await;
         }
+
+        // A silent client has got its warning, and needs no note.
+        if !self.recovery.has_silent_clients(healed_at) {
+            self.wait_out_partial_outages().await;
+        }
         Ok(())
     }
 
@@ -346,6 +353,36 @@ impl Scheduler<'_, '_, '_> {
         self.board.while_empty(waiting).await.unwrap_or(Ok(true))
     }
 
+    /// If the reads or some clients have no success, waits a little for one. Returns whether it has
+    /// waited.
+    async fn wait_out_partial_outages(&self) -> bool {
+        let Some(gap) = self.recovered_gap.borrow().clone() else {
+            return false;
+        };
+        if !self.outages.is_worth_waiting() {
+            return false;
+        }
+
+        // A healthy system can cause this wait, and must not get fewer faults because of it.
+        let time_for_faults = self.deadline.get().remaining();
+        let has_waited = self.partial_outages.wait_for_end(&gap).await;
+        self.deadline.set(Deadline::after(time_for_faults));
+        has_waited
+    }
+
+    /// Waits for the end of each kind of outage before a fault. Returns whether it has waited.
+    async fn wait_until_clients_succeed(&self) -> Result<bool, Stall> {
+        // An outage of all clients would also look like a partial one, so it comes first.
+        let has_waited = self.wait_out_outages().await?;
+        if !self.wait_out_partial_outages().await {
+            return Ok(has_waited);
+        }
+
+        // The whole cluster may have begun to hang meanwhile.
+        self.wait_out_outages().await?;
+        Ok(true)
+    }
+
     /// Begins a timed step, and waits until its fault is in effect. `active` are the steps that it
     /// is meant to overlap.
     async fn begin_step(&self, index: usize, active: &BTreeSet<usize>) -> Result<(), Stall> {
@@ -356,7 +393,7 @@ impl Scheduler<'_, '_, '_> {
         // The search for a role can take seconds, so the check for an outage follows it. After an
         // outage, other nodes may have the roles.
         if self.recovery.operations > 0 {
-            let has_waited = self.wait_out_outages().await?;
+            let has_waited = self.wait_until_clients_succeed().await?;
             if has_waited {
                 target = self.resolve_target_or_end_faults(step, active).await?;
             }
@@ -498,7 +535,7 @@ impl Scheduler<'_, '_, '_> {
     }
 
     fn is_past_deadline(&self) -> bool {
-        self.deadline.remaining().is_zero()
+        self.deadline.get().remaining().is_zero()
     }
 
     /// Returns the end of a wait of `limit`, or of the test's recovery time if that is shorter.
