@@ -54,6 +54,8 @@ pub enum WarningMessage {
     FaultIdle(String),
     /// The nemesis never injected this fault, because its event did not occur while it was armed.
     TriggerNotFired(String),
+    /// A fault has had no effect, as this text says, in a schedule that allows that.
+    FaultNote(String),
     /// The nemesis asked for this role, and never got a node.
     RoleNotFound(String),
     /// The default faults of the nemesis had no power loss, because only some nodes have disks, and
@@ -153,7 +155,10 @@ impl WarningMessage {
     pub fn is_note(&self) -> bool {
         matches!(
             self,
-            Self::ClockNote(_) | Self::HistoryNote(_) | Self::RequestsTookTurns(_)
+            Self::ClockNote(_)
+                | Self::FaultNote(_)
+                | Self::HistoryNote(_)
+                | Self::RequestsTookTurns(_)
         )
     }
 
@@ -240,6 +245,7 @@ impl fmt::Display for WarningMessage {
             ),
             Self::InHistory(message)
             | Self::HistoryNote(message)
+            | Self::FaultNote(message)
             | Self::Outdated(message)
             | Self::Setup(message)
             | Self::SkipWentAhead(message)

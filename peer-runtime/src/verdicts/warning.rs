@@ -110,6 +110,9 @@ pub enum Warning {
     /// - No torn power loss of a node met an unsynced change.
     /// - No page of a file stayed dropped, because the node shifted that file's data before or
     ///   after a sync failed.
+    ///
+    /// If a schedule of the nemesis has the line `allow_idle_faults`, the line about a fault without
+    /// an effect begins with `note (fault)`, and fails no strict test.
     Fault,
     /// An exploration proves less than it seems to:
     /// - It skipped crash states, usually because its budget ended.
@@ -214,6 +217,7 @@ impl Warning {
             | NotRestarted(_) => Self::History,
             FaultNotRun(_)
             | FaultIdle(_)
+            | FaultNote(_)
             | TriggerNotFired(_)
             | LaneNeverOverlapped(_)
             | OverlapMissed { .. } => Self::Fault,

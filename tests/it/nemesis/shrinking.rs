@@ -62,3 +62,32 @@ async fn shrinking_compares_first_causes_and_keeps_another_failure() {
         &["nothing was restarted", other_bundle.to_str().unwrap()],
     );
 }
+
+#[peer_test]
+async fn a_result_that_may_have_needless_faults_allows_idle_ones() {
+    // The time is over before the first run of the shrinker has ended.
+    let failed = FailedRun::of(under_main!("needs_a_long_run").env("PEER_SHRINK", "1ms"));
+    says(failed.read("regression.txt"), &["allow_idle_faults"]);
+}
+
+#[peer_test]
+async fn an_allowed_idle_fault_is_a_note_unless_all_faults_are_idle() -> peer::Result {
+    const IDLE_FAULT: &str = "pause it for 1ms when \"never printed\"";
+
+    let file = priv_dir()?.join("shrunk.txt");
+    let replay = |lines: String| {
+        std::fs::write(&file, format!("peer schedule 8\n{lines}\nend")).unwrap();
+        run(under_main!("mended").env("PEER_NEMESIS", &file))
+    };
+
+    replay(format!("allow_idle_faults\n{IDLE_FAULT}\nkill 0 for 1ms"))
+        .passed()
+        .says(&["note (fault)", "never printed"]);
+    replay(format!("{IDLE_FAULT}\nkill 0 for 1ms"))
+        .failed()
+        .says(&["never printed", "Warning::Fault"]);
+    replay(format!("allow_idle_faults\n{IDLE_FAULT}"))
+        .failed()
+        .says(&["never printed", "Warning::Fault"]);
+    Ok(())
+}

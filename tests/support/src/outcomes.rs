@@ -15,10 +15,11 @@ use crate::ran::says;
 pub const ANY: &str = "<any>";
 
 /// The first words of the lines of a schedule that are not faults.
-const SCHEDULE_KEYWORDS: [&str; 7] = [
+const SCHEDULE_KEYWORDS: [&str; 8] = [
     "wait",
     "end",
     "repeat",
+    "allow_idle_faults",
     "client_patience",
     "client_pace",
     "client_retries",

@@ -151,8 +151,10 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// with the result as `shrunk.txt`, and as a call of [`schedule`](Self::schedule) in
 /// `regression.txt`.
 ///
-/// If a bug needs a long run, or shows only as a stall, most faults may stay in the result. Some of
-/// them may have no effect in a later run, which fails a strict test that plays this schedule.
+/// If a bug needs a long run, or shows only as a stall, most faults may stay in the result, although
+/// the bug does not need each of them. So a result gets the line `allow_idle_faults` if it has more
+/// than three faults, or more than one when the time ran out. A fault that has no effect in a later
+/// run is then a note, which fails no strict test. It stays a warning if no fault has had an effect.
 ///
 /// # Campaigns
 ///
@@ -387,7 +389,9 @@ impl<'a> Nemesis<'a> {
     /// The schedule replaces the configured faults, their timing, the seed, and the duration of the
     /// run. It can name the [custom faults](Fault::custom) among the configured ones.
     ///
-    /// A test that passes prints a warning for each overlap of the schedule that did not happen.
+    /// A test that passes prints a warning for each overlap of the schedule that did not happen, and
+    /// for each fault without an effect. The line [`allow_idle_faults`](Self#repeating-a-failure)
+    /// turns those into notes.
     pub fn schedule(self, text: impl Into<String>) -> Self {
         Self {
             schedule: Some(text.into()),

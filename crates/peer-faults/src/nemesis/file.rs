@@ -18,6 +18,7 @@ mod error;
 mod step;
 mod values;
 
+use std::mem;
 use std::time::Duration;
 
 use self::error::{LineError, ParseError};
@@ -27,8 +28,9 @@ use super::words::{self, Word};
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 /// The first words of the lines that apply to the whole schedule.
-const SETTINGS: [&str; 5] = [
+const SETTINGS: [&str; 6] = [
     "repeat",
+    "allow_idle_faults",
     "client_patience",
     "client_pace",
     "client_retries",
@@ -129,6 +131,12 @@ impl Parser {
             "repeat" => {
                 let passes = values::parse_factor(value)?;
                 schedule.repeat.replace(passes).is_some()
+            }
+            "allow_idle_faults" => {
+                if !value.is_empty() {
+                    return Err(LineError::Rule("`allow_idle_faults` takes no value"));
+                }
+                mem::replace(&mut schedule.allows_idle_faults, true)
             }
             "client_pace" => {
                 let pace = values::parse_factor(value)?;
@@ -290,6 +298,18 @@ client_retries 20
 client_returns 12
 wait 1s
 kill leader for 1s
+wait 2s
+end
+";
+
+/// A schedule with the line that format version 8 adds. Later releases must still be able to parse
+/// it.
+#[cfg(test)]
+const PINNED_8: &str = "peer schedule 8
+repeat 1
+allow_idle_faults
+wait 1s
+isolate 0 for 1s
 wait 2s
 end
 ";
@@ -467,6 +487,16 @@ mod tests {
     }
 
     #[test]
+    fn version_8_is_read_and_its_setting_takes_no_value() {
+        assert_eq!(read(PINNED_8).as_deref(), Ok(PINNED_8));
+
+        let with_value = PINNED_8.replace("faults", "faults off");
+        assert!(read(&with_value).unwrap_err().contains("takes no value"));
+        let twice = PINNED_8.replace("repeat 1", "allow_idle_faults");
+        assert!(read(&twice).unwrap_err().contains("write it once"));
+    }
+
+    #[test]
     fn a_wait_after_start_counts_from_the_beginning_of_the_fault() {
         let schedule = parse(PINNED_3, |_| Ok(())).unwrap();
         let begins: Vec<_> = schedule
@@ -623,8 +653,8 @@ mod tests {
         for (old, new, error) in [
             (
                 "schedule 1",
-                "schedule 8",
-                "line 1, `peer schedule 8`: this release",
+                "schedule 9",
+                "line 1, `peer schedule 9`: this release",
             ),
             (
                 "peer schedule 1",

@@ -120,6 +120,11 @@ impl<'a> Player<'a> {
         self.recovery.set_client_timing(ClientTiming::default());
         self.warn_of_vacant_roles(plan);
 
+        // A run in which no fault has had an effect has tested nothing, so its warnings stay.
+        if plan.schedule.allows_idle_faults && !self.trial.effective_injections().is_empty() {
+            untested::turn_idle_faults_into_notes(self.cluster.scope.incidents());
+        }
+
         let evidence = injector.evidence.into_inner();
         self.judge(plan, outcome, crash, &evidence).await
     }

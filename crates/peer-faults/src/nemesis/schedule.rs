@@ -44,7 +44,8 @@ pub(super) const HEADER: &str = "peer schedule";
 /// | 5 | the faults of clocks |
 /// | 6 | `repeat`, `client_patience`, `client_pace`, `skip_clock`, `same node`, `when syncing` |
 /// | 7 | `client_retries`, `client_returns` |
-pub(super) const VERSIONS: [&str; 7] = ["1", "2", "3", "4", "5", "6", "7"];
+/// | 8 | `allow_idle_faults` |
+pub(super) const VERSIONS: [&str; 8] = ["1", "2", "3", "4", "5", "6", "7", "8"];
 
 /// The maximum value of a duration in a schedule, except for the jump of a clock.
 pub(super) const MAX_DURATION: Duration = Duration::from_secs(7 * 24 * 60 * 60);
@@ -58,6 +59,8 @@ pub(crate) struct Schedule {
     /// The minimum number of passes. If it is set, further passes follow while a fault has had no
     /// effect.
     pub(super) repeat: Option<u32>,
+    /// Whether a fault without an effect is only a note, provided that another fault had one.
+    pub(super) allows_idle_faults: bool,
     /// How the schedule changes the timing of the clients.
     pub(super) clients: ClientTiming,
 }
@@ -239,6 +242,9 @@ impl Schedule {
     /// Returns the first version of the format that can express this schedule.
     /// `docs/src/formats.md` lists what each version has added.
     fn format_version(&self) -> usize {
+        if self.allows_idle_faults {
+            return 8;
+        }
         if self.clients.is_busy() {
             return 7;
         }
@@ -424,6 +430,9 @@ impl fmt::Display for Schedule {
         writeln!(f, "{HEADER} {}", self.format_version())?;
         if let Some(passes) = self.repeat {
             writeln!(f, "repeat {passes}")?;
+        }
+        if self.allows_idle_faults {
+            writeln!(f, "allow_idle_faults")?;
         }
         if let Some(patience) = self.clients.patience {
             writeln!(f, "client_patience {patience:?}")?;

@@ -14,7 +14,7 @@
 
 use std::mem::{self, discriminant};
 
-use peer_runtime::facade::verdicts::{PendingWarning, WarningMessage};
+use peer_runtime::facade::verdicts::{Incidents, PendingWarning, WarningMessage};
 
 /// Whether one of `warnings` was withdrawn for the effect whose lack `message` reports.
 fn is_refuted(message: &WarningMessage, warnings: &[PendingWarning]) -> bool {
@@ -61,6 +61,29 @@ pub(super) fn may_another_pass_refute(warnings: &[PendingWarning]) -> bool {
             TriggerNotFired(_) | FaultIdle(_) | OverlapMissed { .. } | NoSync { .. } | NoTear(_)
         )
     })
+}
+
+/// Replaces each warning that a fault or an overlap has had no effect with a note.
+pub(super) fn turn_idle_faults_into_notes(incidents: &Incidents) {
+    use WarningMessage::*;
+
+    for warning in incidents.fault_warnings() {
+        if let Some(
+            message @ (TriggerNotFired(_)
+            | FaultIdle(_)
+            | OverlapMissed { .. }
+            | NoTraffic(_)
+            | NoSync { .. }
+            | NoFile(_)
+            | NoTear(_)
+            | ClockNotRead(_)
+            | SkipNotRead(_)),
+        ) = warning.active_message()
+        {
+            incidents.raise_warning(FaultNote(message.to_string()));
+            warning.withdraw();
+        }
+    }
 }
 
 /// What a campaign has not tested. Only its first round has all faults of the test, so only that

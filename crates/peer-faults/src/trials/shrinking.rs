@@ -100,12 +100,18 @@ impl ShrinkSession {
         }
 
         let plan = run.trial.plan.get()?;
+        let cause = run.cause.clone()?;
+        let mut shrinker = Shrinker::new(&plan.schedule, &run.suspects(), timing);
+        if is_about_fault_warnings(&cause) {
+            shrinker.forbid_idle_faults();
+        }
+
         let state = SessionState {
-            shrinker: Shrinker::new(&plan.schedule, &run.suspects(), timing),
+            shrinker,
             clock: RunningClock::default(),
         };
         Some(Self {
-            cause: run.cause.clone()?,
+            cause,
             seed: run.trial.seed.get().copied(),
             may_be_long: plan.is_long || run.trial.candidate.is_some(),
             limits,
@@ -245,17 +251,7 @@ impl ShrinkSession {
     /// Allows the warnings about faults in the runs of this session, unless such warnings are the
     /// failure that is being shrunk.
     fn run_mode(&self) -> RunMode {
-        // A failure through warnings is identified by its hint, which depends on their kinds.
-        let kinds_about_faults: [&[Warning]; 3] = [
-            &[Warning::Fault],
-            &[Warning::Clock],
-            &[Warning::Fault, Warning::Clock],
-        ];
-        let has_failed_with_such_warnings = kinds_about_faults
-            .iter()
-            .any(|kinds| self.cause == FailureCause::Warned(Warning::hint(kinds)));
-
-        if has_failed_with_such_warnings {
+        if is_about_fault_warnings(&self.cause) {
             RunMode::Quiet
         } else {
             RunMode::QuietAllowingIdleFaults
@@ -266,6 +262,19 @@ impl ShrinkSession {
     pub(super) fn result(&self) -> ShrunkSchedule {
         self.state.lock().shrinker.result()
     }
+}
+
+/// Whether a strict test has failed only with warnings about its faults.
+fn is_about_fault_warnings(cause: &FailureCause) -> bool {
+    // A failure through warnings is identified by its hint, which depends on their kinds.
+    let kinds_about_faults: [&[Warning]; 3] = [
+        &[Warning::Fault],
+        &[Warning::Clock],
+        &[Warning::Fault, Warning::Clock],
+    ];
+    kinds_about_faults
+        .iter()
+        .any(|kinds| *cause == FailureCause::Warned(Warning::hint(kinds)))
 }
 
 #[cfg(test)]

@@ -60,6 +60,9 @@ const MAX_WINDOW: usize = 3;
 /// Only so many chunks of each size are candidates, counted from the failure backwards. So a long
 /// schedule must first lose large chunks, before its early steps are tried one by one.
 const MAX_CHUNKS_PER_SIZE: usize = 64;
+/// A result with more faults probably has some that only give the bug time to appear, even if no
+/// smaller candidate has failed.
+const MAX_NEEDED_FAULTS: usize = 3;
 /// A candidate that only restores the default timing of the clients removes no fault, so its cost
 /// would be a division by zero. It counts as removing a quarter of a fault instead, which
 /// multiplies its cost by four. So it is still probed, but ranks below removing a real fault.
@@ -190,6 +193,7 @@ pub(crate) struct Shrinker {
     probes_begun: BTreeMap<Candidate, usize>,
     running_probes: usize,
     measurements: Measurements,
+    forbids_idle_faults: bool,
 }
 
 impl Shrinker {
@@ -215,6 +219,7 @@ impl Shrinker {
             latest_first,
             probes_begun: BTreeMap::new(),
             running_probes: 0,
+            forbids_idle_faults: false,
             measurements: Measurements::new(original.repeat.unwrap_or(1)),
             original,
         }
@@ -317,9 +322,22 @@ impl Shrinker {
         (increased > current && has_time).then_some(increased)
     }
 
+    /// Makes each fault without an effect a warning in the result. The failure needs that if it
+    /// consists of such warnings.
+    pub(crate) fn forbid_idle_faults(&mut self) {
+        self.forbids_idle_faults = true;
+    }
+
     /// Returns the best schedule so far, and what is known about it.
     pub(crate) fn result(&self) -> ShrunkSchedule {
-        let schedule = self.best_schedule();
+        let is_complete = self.running_probes == 0 && self.cheapest_probe().is_none();
+        let mut schedule = self.best_schedule();
+
+        // A regression test must not fail only because a needless fault has had no effect.
+        let max_needed_faults = if is_complete { MAX_NEEDED_FAULTS } else { 1 };
+        let may_have_needless_faults = schedule.steps.len() > max_needed_faults;
+        schedule.allows_idle_faults = may_have_needless_faults && !self.forbids_idle_faults;
+
         let passes = if schedule.repeat.is_some() {
             self.measurements.passes
         } else {
@@ -329,7 +347,7 @@ impl Shrinker {
             schedule: schedule.to_string(),
             faults: schedule.steps.iter().map(ToString::to_string).collect(),
             passes,
-            is_complete: self.running_probes == 0 && self.cheapest_probe().is_none(),
+            is_complete,
             failed: self.measurements.failed,
             runs: self.measurements.ended,
             is_measured: self.measurements.ended == MEASUREMENTS,
@@ -602,6 +620,23 @@ mod tests {
                 "{fault}"
             );
         }
+    }
+
+    #[test]
+    fn only_a_result_that_may_have_needless_faults_allows_idle_ones() {
+        let allows = |shrunk: ShrunkSchedule| shrunk.schedule.contains("allow_idle_faults");
+        let kills = |count| read(&"kill 0 for 1s\n".repeat(count));
+
+        let shrunk_to = |count| shrink(&kills(5), 1, |run| run.steps.len() >= count);
+        assert!(!allows(shrunk_to(3)));
+        assert!(allows(shrunk_to(4)));
+
+        let unshrunk = |count| Shrinker::new(&kills(count), &injected(&kills(count)), TIMING);
+        assert!(!allows(unshrunk(1).result()));
+        let mut search = unshrunk(2);
+        assert!(allows(search.result()));
+        search.forbid_idle_faults();
+        assert!(!allows(search.result()));
     }
 
     #[test]

@@ -129,8 +129,8 @@ fn take_action(name: &str, arguments: &mut &[&str], line: &[Word]) -> Result<Act
                         torn_power_off SEED, delay_syncs TIME, isolate, partition, mute, ring, \
                         delay TIME, loss SHARE, flip_bit SEED PATTERN, truncate SEED PATTERN, \
                         advance_clock TIME, set_back_clock TIME, drift_clock RATE, strobe_clock \
-                        TIME every TIME, skip_clock TIME, custom NAME, repeat, client_patience, \
-                        client_pace, client_retries, client_returns, start or end";
+                        TIME every TIME, skip_clock TIME, custom NAME, repeat, allow_idle_faults, \
+                        client_patience, client_pace, client_retries, client_returns, start or end";
             return Err(LineError::Rule(rule));
         }
     };
