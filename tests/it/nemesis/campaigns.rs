@@ -268,3 +268,17 @@ async fn another_defect_that_the_shrinker_meets_is_a_finding_but_a_missing_fault
         &["PEER_SEED=7", schedule.to_str().unwrap()],
     );
 }
+
+#[peer_test]
+async fn a_campaign_that_begins_after_another_one_says_that_their_times_add_up() {
+    let folder = Folder::new();
+    let mut command = campaign(Harness::Libtest, &["recovers", "unharmed"], "1ms", &folder);
+    let report = run(command.env("RUST_TEST_THREADS", "1")).passed().text();
+
+    let lines: Vec<_> = report
+        .lines()
+        .filter(|line| line.contains("their times add up"))
+        .collect();
+    assert_eq!(lines.len(), 1, "{report}");
+    says(lines[0], &["::unharmed`"]);
+}

@@ -203,8 +203,13 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 ///
 /// A test runs only once if it is no `#[peer_test]`, has `#[should_panic]`, plays a fixed schedule,
 /// or does not own the nodes of its nemesis, as with those of a group. In a `sequence`, its rounds
-/// run one at a time. Under `peer::main!()`, groups run one after the other, so the times of their
-/// campaigns add up.
+/// run one at a time.
+///
+/// Each test gets the whole time of `PEER_CAMPAIGN`, from its own start. So the times add up for
+/// tests that run one after the other: in a `sequence`, in different groups under `peer::main!()`,
+/// or with too few test threads. A campaign says so if it begins after another one of its process
+/// has ended. To keep a CI job within that time, use nextest with a thread for each test, or give
+/// each group its own job.
 ///
 /// A campaign does not vary the number of clients, because a test may tie a node or a state to each
 /// rank. Nor does it vary the sleeps and time-outs in the test's own code. It counts all stalls of

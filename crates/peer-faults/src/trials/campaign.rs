@@ -31,12 +31,13 @@ mod findings;
 mod rounds;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::setting;
+use peer_harness::event::RunNote;
 use peer_harness::outcome::AttemptOutcome;
 use peer_harness::run::nemesis::{AttemptContext, CampaignContext, CampaignOutcome};
 use peer_report::campaign::{Campaign, CampaignState};
@@ -51,6 +52,9 @@ use crate::nemesis::{CampaignEligibility, CampaignRound, Guide, Trial};
 use crate::seed::SeedVersion;
 
 const FIRST_ROUND: u32 = 1;
+
+/// Set when a campaign of this process has used up its time.
+static HAS_CAMPAIGN_ENDED: AtomicBool = AtomicBool::new(false);
 
 pub(crate) fn run_campaign(harness: &CampaignContext<'_>) -> CampaignOutcome {
     let context = &harness.attempt_context;
@@ -86,7 +90,12 @@ pub(crate) fn run_campaign(harness: &CampaignContext<'_>) -> CampaignOutcome {
 
     match only_run {
         Some(run) => CampaignOutcome::Ordinary(Box::new(runner.finish_only_run(run))),
-        None => CampaignOutcome::Campaign(runner.finish(&first_round)),
+        None => {
+            if runner.time_left().is_zero() {
+                HAS_CAMPAIGN_ENDED.store(true, Ordering::Relaxed);
+            }
+            CampaignOutcome::Campaign(runner.finish(&first_round))
+        }
     }
 }
 
@@ -104,6 +113,8 @@ impl Drop for NoNemesisGuard<'_> {
 struct CampaignRunner<'a> {
     harness: &'a CampaignContext<'a>,
     started_at: Instant,
+    /// Whether this test has begun only after the time of another campaign was over.
+    follows_another_campaign: bool,
     /// Learns the events of the nodes from each round. `None` if `PEER_GUIDE` is off.
     guide: Option<Arc<Mutex<Guide>>>,
     /// The seed of the first round, or the reason why the test cannot run in rounds.
@@ -147,6 +158,7 @@ impl<'a> CampaignRunner<'a> {
         Self {
             harness,
             started_at: Instant::now(),
+            follows_another_campaign: HAS_CAMPAIGN_ENDED.load(Ordering::Relaxed),
             guide: is_guided.then(Arc::default),
             eligibility: Arc::default(),
             rounds_begun: AtomicU32::new(FIRST_ROUND),
@@ -194,6 +206,11 @@ impl<'a> CampaignRunner<'a> {
             return;
         };
         self.publish_summary(CampaignState::Running);
+        if self.follows_another_campaign {
+            let note = "this campaign has waited for the end of another one, so their times add \
+                        up; to run them at once, use nextest with a thread for each test";
+            self.context().send_note(RunNote::Campaign(note.to_owned()));
+        }
 
         // The thread of the first round becomes a worker, too.
         for _ in 1..self.harness.max_parallel_rounds {
