@@ -392,6 +392,8 @@ impl<C: Checker> OperationLog<C> {
             .running
             .range(earlier_indexes)
             .map(|&index| &self.operations[index]);
+
+        // Without the filter, a later request of another kind would count as the end of a wait.
         let operations = still_running
             .chain(&self.operations[first..])
             .filter(|operation| group.includes(RequestGroup::of_operation::<C>(operation)));

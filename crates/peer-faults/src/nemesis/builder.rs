@@ -215,8 +215,10 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// rank. Nor does it vary the sleeps and time-outs in the test's own code. It counts all stalls of
 /// a test as one finding.
 ///
-/// The memory of the test process can grow slowly throughout a campaign. `BENCHMARKS.md` in the
-/// repository has figures for 15 minutes.
+/// A campaign frees each round that it does not report, and its counts and what it learns have fixed
+/// limits. The resident memory of the test process still grows by some MiB while those fill, and
+/// because the allocator keeps freed buffers. `BENCHMARKS.md` in the repository has figures for 15
+/// minutes.
 ///
 /// `cargo test` passes no signal on: if only cargo gets one, the campaign is killed. Its bundles
 /// then stay, but its summary says `running`.
