@@ -111,8 +111,8 @@ pub enum Warning {
     /// - No page of a file stayed dropped, because the node shifted that file's data before or
     ///   after a sync failed.
     ///
-    /// If a schedule of the nemesis has the line `allow_idle_faults`, the line about a fault without
-    /// an effect begins with `note (fault)`, and fails no strict test.
+    /// If a schedule of the nemesis has the line `allow_idle_faults`, the line about a fault
+    /// without an effect begins with `note (fault)`, and fails no strict test.
     Fault,
     /// An exploration proves less than it seems to:
     /// - It skipped crash states, usually because its budget ended.

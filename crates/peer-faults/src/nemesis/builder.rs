@@ -94,11 +94,11 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 ///
 /// # Partial outages
 ///
-/// In a *partial outage*, all reads fail or hang while changes succeed, or one client has no success
-/// with its reads, its changes or both. The nemesis then waits up to 3 s for a success, before a
-/// fault and at the end of the run. If the clients keep trying and have none, the test prints a
-/// line that begins with `note (history)`, and the faults go on. The note names the requests and
-/// the last fault, and the nemesis does not wait for those requests again.
+/// In a *partial outage*, all reads fail or hang while changes succeed, or one client has no
+/// success with its reads, its changes or both. The nemesis then waits up to 3 s for a success,
+/// before a fault and at the end of the run. If the clients keep trying and have none, the test
+/// prints a line that begins with `note (history)`, and the faults go on. The note names the
+/// requests and the last fault, and the nemesis does not wait for those requests again.
 ///
 /// The note fails no strict test, because a healthy system can look the same: a read may be a long
 /// poll or wait for a lease, and a client may be bound to a node that is still catching up. Unless
@@ -151,10 +151,11 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// with the result as `shrunk.txt`, and as a call of [`schedule`](Self::schedule) in
 /// `regression.txt`.
 ///
-/// If a bug needs a long run, or shows only as a stall, most faults may stay in the result, although
-/// the bug does not need each of them. So a result gets the line `allow_idle_faults` if it has more
-/// than three faults, or more than one when the time ran out. A fault that has no effect in a later
-/// run is then a note, which fails no strict test. It stays a warning if no fault has had an effect.
+/// If a bug needs a long run, or shows only as a stall, most faults may stay in the result,
+/// although the bug does not need each of them. So a result gets the line `allow_idle_faults` if it
+/// has more than three faults, or more than one when the time ran out. A fault that has no effect
+/// in a later run is then a note, which fails no strict test. It stays a warning if no fault has
+/// had an effect.
 ///
 /// # Campaigns
 ///
@@ -215,10 +216,10 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// rank. Nor does it vary the sleeps and time-outs in the test's own code. It counts all stalls of
 /// a test as one finding.
 ///
-/// A campaign frees each round that it does not report, and its counts and what it learns have fixed
-/// limits. The resident memory of the test process still grows by some MiB while those fill, and
-/// because the allocator keeps freed buffers. `BENCHMARKS.md` in the repository has figures for 15
-/// minutes.
+/// A campaign frees each round that it does not report, and its counts and what it learns have
+/// fixed limits. The resident memory of the test process still grows by some MiB while those fill,
+/// and because the allocator keeps freed buffers. `BENCHMARKS.md` in the repository has figures for
+/// 15 minutes.
 ///
 /// `cargo test` passes no signal on: if only cargo gets one, the campaign is killed. Its bundles
 /// then stay, but its summary says `running`.
@@ -396,9 +397,9 @@ impl<'a> Nemesis<'a> {
     /// The schedule replaces the configured faults, their timing, the seed, and the duration of the
     /// run. It can name the [custom faults](Fault::custom) among the configured ones.
     ///
-    /// A test that passes prints a warning for each overlap of the schedule that did not happen, and
-    /// for each fault without an effect. The line [`allow_idle_faults`](Self#repeating-a-failure)
-    /// turns those into notes.
+    /// A test that passes prints a warning for each overlap of the schedule that did not happen,
+    /// and for each fault without an effect. The line
+    /// [`allow_idle_faults`](Self#repeating-a-failure) turns those into notes.
     pub fn schedule(self, text: impl Into<String>) -> Self {
         Self {
             schedule: Some(text.into()),
