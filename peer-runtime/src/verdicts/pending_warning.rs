@@ -26,7 +26,7 @@ pub enum WarningMessage {
     UncheckedHistory { was_checked_before: bool },
     /// A history is valid, but the checker has found this gap in what it covers.
     InHistory(String),
-    /// The same for a gap that a test that is right can have.
+    /// A gap in what a history covers, or an outage, that a test that is right can have.
     HistoryNote(String),
     /// The requests of a history have waited for each other, because this call does not share its
     /// object.
@@ -54,6 +54,8 @@ pub enum WarningMessage {
     FaultIdle(String),
     /// The nemesis never injected this fault, because its event did not occur while it was armed.
     TriggerNotFired(String),
+    /// A fault has had no effect, as this text says, in a schedule that allows that.
+    FaultNote(String),
     /// The nemesis asked for this role, and never got a node.
     RoleNotFound(String),
     /// The default faults of the nemesis had no power loss, because only some nodes have disks, and
@@ -154,7 +156,10 @@ impl WarningMessage {
     pub fn is_note(&self) -> bool {
         matches!(
             self,
-            Self::ClockNote(_) | Self::HistoryNote(_) | Self::RequestsTookTurns(_)
+            Self::ClockNote(_)
+                | Self::FaultNote(_)
+                | Self::HistoryNote(_)
+                | Self::RequestsTookTurns(_)
         )
     }
 
@@ -241,6 +246,7 @@ impl fmt::Display for WarningMessage {
             ),
             Self::InHistory(message)
             | Self::HistoryNote(message)
+            | Self::FaultNote(message)
             | Self::Outdated(message)
             | Self::Setup(message)
             | Self::SkipWentAhead(message)

@@ -90,7 +90,8 @@ pub enum Warning {
     ///
     /// If requests have waited for each other in [`Remote::with`](crate::Remote::with), the line
     /// begins with `note (history)`, and fails no strict test. So does the line about a kind of
-    /// request that hardly succeeded, because the clients sent it after other requests had failed.
+    /// request that hardly succeeded, because the clients sent it after other requests had failed,
+    /// and the line about reads or single clients that had no success between two faults.
     History,
     /// A fault never ran, or had no effect:
     /// - The workload of the nemesis ended before the fault, or the fault's nodes were down or
@@ -109,6 +110,9 @@ pub enum Warning {
     /// - No torn power loss of a node met an unsynced change.
     /// - No page of a file stayed dropped, because the node shifted that file's data before or
     ///   after a sync failed.
+    ///
+    /// If a schedule of the nemesis has the line `allow_idle_faults`, the line about a fault
+    /// without an effect begins with `note (fault)`, and fails no strict test.
     Fault,
     /// An exploration proves less than it seems to:
     /// - It skipped crash states, usually because its budget ended.
@@ -217,6 +221,7 @@ impl Warning {
             | NotRestarted(_) => Self::History,
             FaultNotRun(_)
             | FaultIdle(_)
+            | FaultNote(_)
             | TriggerNotFired(_)
             | LaneNeverOverlapped(_)
             | OverlapMissed { .. } => Self::Fault,

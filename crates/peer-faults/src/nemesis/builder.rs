@@ -81,7 +81,8 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// 3. It looks up the [roles](Self::role).
 /// 4. If the clients have an *outage*, it waits for the end of that, and looks the roles up again.
 ///    In an outage, all requests, or all that change the state, have failed or hung for more than
-///    100 ms plus twice the time that the last success took.
+///    100 ms plus twice the time that the last success took. It also waits for the end of a
+///    [partial outage](#partial-outages).
 /// 5. It injects the fault, and lets it [last](Self::lasting).
 /// 6. It heals the fault, and restarts the nodes that it has killed.
 ///
@@ -91,15 +92,35 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// whole [`recovery`](Self::recovery) time. A test that passes prints its seed, and counts its
 /// faults and operations.
 ///
+/// # Partial outages
+///
+/// In a *partial outage*, all reads fail or hang while changes succeed, or one client has no
+/// success with its reads, its changes or both. The nemesis then waits up to 3 s for a success,
+/// before a fault and at the end of the run. If the clients keep trying and have none, the test
+/// prints a line that begins with `note (history)`, and the faults go on. The note names the
+/// requests and the last fault, and the nemesis does not wait for those requests again.
+///
+/// The note fails no strict test, because a healthy system can look the same: a read may be a long
+/// poll or wait for a lease, and a client may be bound to a node that is still catching up. Unless
+/// your system has such a reason, the note shows a hang.
+///
+/// No such wait begins while the earlier ones have taken more than 3 s plus a tenth of the run. A
+/// test that allows [`Warning::History`] has neither the waits nor the notes.
+///
 /// # What a pass shows
 ///
 /// A pass does not show that a system has no bug. The default faults and the rounds of a campaign
 /// were tuned on bugs that were planted on purpose, and find other bugs less often.
 ///
-/// A kill can also end a hang before the nemesis has noticed it as an outage. The test then passes
-/// without a warning. That can happen if the hang begins just before a fault, if it holds up only
-/// some clients or only reads, or if the fault does not wait for progress, as with a
-/// [trigger](Fault::when) or [`progress(0)`](Self::progress).
+/// A fault can also end a hang before the nemesis has noticed it. The test then passes without a
+/// warning or a note. That can happen in these cases:
+///
+/// - The hang begins just before the fault.
+/// - The fault does not wait for progress, as with a [trigger](Fault::when) or
+///   [`progress(0)`](Self::progress).
+/// - Each client still has successes of each kind, as when one node hangs and the clients choose a
+///   node for each request. To notice that hang, bind each client to one node.
+/// - Earlier partial outages have used up the time for such waits.
 ///
 /// # Repeating a failure
 ///
@@ -130,8 +151,11 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// with the result as `shrunk.txt`, and as a call of [`schedule`](Self::schedule) in
 /// `regression.txt`.
 ///
-/// If a bug needs a long run, or shows only as a stall, most faults may stay in the result. Some of
-/// them may have no effect in a later run, which fails a strict test that plays this schedule.
+/// If a bug needs a long run, or shows only as a stall, most faults may stay in the result,
+/// although the bug does not need each of them. So a result gets the line `allow_idle_faults` if it
+/// has more than three faults, or more than one when the time ran out. A fault that has no effect
+/// in a later run is then a note, which fails no strict test. It stays a warning if no fault has
+/// had an effect.
 ///
 /// # Campaigns
 ///
@@ -180,15 +204,22 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 ///
 /// A test runs only once if it is no `#[peer_test]`, has `#[should_panic]`, plays a fixed schedule,
 /// or does not own the nodes of its nemesis, as with those of a group. In a `sequence`, its rounds
-/// run one at a time. Under `peer::main!()`, groups run one after the other, so the times of their
-/// campaigns add up.
+/// run one at a time.
+///
+/// Each test gets the whole time of `PEER_CAMPAIGN`, from its own start. So the times add up for
+/// tests that run one after the other: in a `sequence`, in different groups under `peer::main!()`,
+/// or with too few test threads. A campaign says so if it begins after another one of its process
+/// has ended. To keep a CI job within that time, use nextest with a thread for each test, or give
+/// each group its own job.
 ///
 /// A campaign does not vary the number of clients, because a test may tie a node or a state to each
 /// rank. Nor does it vary the sleeps and time-outs in the test's own code. It counts all stalls of
 /// a test as one finding.
 ///
-/// The memory of the test process can grow slowly throughout a campaign. `BENCHMARKS.md` in the
-/// repository has figures for 15 minutes.
+/// A campaign frees each round that it does not report, and its counts and what it learns have
+/// fixed limits. The resident memory of the test process still grows by some MiB while those fill,
+/// and because the allocator keeps freed buffers. `BENCHMARKS.md` in the repository has figures for
+/// 15 minutes.
 ///
 /// `cargo test` passes no signal on: if only cargo gets one, the campaign is killed. Its bundles
 /// then stay, but its summary says `running`.
@@ -366,7 +397,9 @@ impl<'a> Nemesis<'a> {
     /// The schedule replaces the configured faults, their timing, the seed, and the duration of the
     /// run. It can name the [custom faults](Fault::custom) among the configured ones.
     ///
-    /// A test that passes prints a warning for each overlap of the schedule that did not happen.
+    /// A test that passes prints a warning for each overlap of the schedule that did not happen,
+    /// and for each fault without an effect. The line
+    /// [`allow_idle_faults`](Self#repeating-a-failure) turns those into notes.
     pub fn schedule(self, text: impl Into<String>) -> Self {
         Self {
             schedule: Some(text.into()),

@@ -6,7 +6,7 @@
 //! the runner heals all faults at once. If the schedule has busy clients, a fourth future tells
 //! them of the changes of the cluster.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use peer_base::util::io_thread;
@@ -24,6 +24,7 @@ use super::nodes::inject::Injector;
 use super::nodes::roles::Roles;
 use super::nodes::{changes, crashes};
 use super::outages::OutageWatch;
+use super::partial_outages::PartialOutageWatch;
 use super::recovery::{Recovery, Stall};
 use super::runner::FaultRunner;
 use super::schedule::{Action, Schedule, Step, Target};
@@ -119,6 +120,11 @@ impl<'a> Player<'a> {
         self.recovery.set_client_timing(ClientTiming::default());
         self.warn_of_vacant_roles(plan);
 
+        // A run in which no fault has had an effect has tested nothing, so its warnings stay.
+        if plan.schedule.allows_idle_faults && !self.trial.effective_injections().is_empty() {
+            untested::turn_idle_faults_into_notes(self.cluster.scope.incidents());
+        }
+
         let evidence = injector.evidence.into_inner();
         self.judge(plan, outcome, crash, &evidence).await
     }
@@ -182,10 +188,11 @@ impl<'a> Player<'a> {
             roles: &self.roles,
             recovery: &self.recovery,
             outages: OutageWatch::new(&self.recovery),
+            partial_outages: PartialOutageWatch::new(&self.recovery, &injector.board),
             board: &injector.board,
             evidence: &injector.evidence,
             requests: request_sender,
-            deadline: Deadline::after(plan.time_limit),
+            deadline: Cell::new(Deadline::after(plan.time_limit)),
             round_log: self.trial.round().map(|round| &round.log),
             needs_another_pass: &|passes| self.review_passes(schedule, passes),
             recovered_gap: RefCell::default(),
