@@ -347,7 +347,8 @@ impl StartOptions {
     /// A program without `ready` is a *tool*, which is meant to exit. Its exit with status 0 is
     /// silent. If the test has read its output, another exit status is only a
     /// [warning](crate::Warning::Exit), unless it comes from a panic, an exception or a crash
-    /// signal. `output`, `all_output`, `next_line`, `wait_for_line` and `end_input` count as
+    /// signal. `output`, `all_output`, `next_line`, `wait_for_line`, `wait_for_output` and
+    /// `end_input` count as
     /// reading. To run a tool to its end and get its output, use [`run`](crate::run).
     ///
     /// The start fails with `is_boot_failed` if the program cannot run or ends before it is ready.

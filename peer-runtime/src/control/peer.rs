@@ -18,7 +18,7 @@ use peer_node::protocol::wire::message::FunctionRef;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::line_wait::{LinePattern, LineWait};
+use super::line_wait::{LinePattern, LineWait, UnfinishedLines};
 use crate::calls::call::{Call, decode_typed};
 use crate::calls::callee::Callee;
 use crate::calls::lost_errors;
@@ -512,8 +512,8 @@ impl Peer {
     /// # How much is kept
     /// Up to 2 GiB of a peer's output are kept, over all its restarts. The newest 1 to 2 MiB are in
     /// memory. The rest is in a file without a name, beside the directories of the tests, and lasts
-    /// as long as the `Peer` and its test. The report of a failed test has only the newest output.
-    /// If the file cannot be written, that output has a gap of about 2 MiB.
+    /// as long as the `Peer` and its test. The report of a failed test has only the newest output
+    /// of each peer. If the file cannot be written, that output has a gap of about 2 MiB.
     ///
     /// Output is lost beyond that limit, and if the file cannot be written: less than 64 MiB of the
     /// disk are free, or `ulimit -f` forbids it. The beginning and the newest 1 MiB are then kept.
@@ -522,7 +522,7 @@ impl Peer {
     /// | method | if it needs a part that is lost |
     /// |---|---|
     /// | `output`, `all_output` | It panics, and says why the part is lost. |
-    /// | `wait_for_line` | It fails at once. With `from_now`, it needs only what follows. |
+    /// | `wait_for_line`, `wait_for_output` | It fails at once. With `from_now`, it needs only what follows. |
     /// | `next_line` | It fails once, and then continues behind the loss. |
     #[doc(alias("stdout", "stderr", "wait_with_output"))]
     #[track_caller]
@@ -581,7 +581,7 @@ impl Peer {
     pub fn next_line(&self) -> LineWait {
         let current = self.current();
         let reader = Arc::clone(&current.console.next_line_reader);
-        LineWait::new(current, reader, None)
+        LineWait::new(current, reader, None, UnfinishedLines::AwaitRest)
     }
 
     /// Waits for a line that contains the given string, or for which the given closure returns
@@ -592,7 +592,8 @@ impl Peer {
     /// so use `next_line` to count lines.
     ///
     /// A line longer than 4 MiB is delivered in pieces. A string pattern is found even if it spans
-    /// two pieces.
+    /// two pieces. For a prompt without a line break, use
+    /// [`wait_for_output`](Self::wait_for_output).
     ///
     /// # Errors
     /// `is_timeout` if the line does not appear in time; `is_noproc`, immediately, if the peer is
@@ -614,7 +615,47 @@ impl Peer {
     pub fn wait_for_line(&self, pattern: impl Into<LinePattern>) -> LineWait {
         let current = self.current();
         let reader = Arc::new(Mutex::new(current.console.reader()));
-        LineWait::new(current, reader, Some(pattern.into()))
+        LineWait::new(
+            current,
+            reader,
+            Some(pattern.into()),
+            UnfinishedLines::AwaitRest,
+        )
+    }
+
+    /// Like [`wait_for_line`](Self::wait_for_line), but also searches a line that has no line break
+    /// yet, such as a prompt. Returns the line as far as the peer has printed it.
+    ///
+    /// A match never spans two lines. A closure gets an unfinished line again whenever more output
+    /// arrives, so it cannot count lines. The text after a match may still be missing, so use
+    /// `wait_for_line` to read a value such as a port.
+    ///
+    /// For a prompt that the peer prints more than once, add [`LineWait::from_now`] before the
+    /// input that leads to the next one.
+    ///
+    /// # Errors
+    /// The same as `wait_for_line`.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let script = r#"printf 'Name: '; read name; echo "hello, $name""#;
+    /// let greeter = ct_peer!({ program: ("sh", ["-c", script]), input: Input::Fed }).await?;
+    /// greeter.wait_for_output("Name: ").await?;
+    /// greeter.input("Joe\n")?;
+    /// greeter.wait_for_line("hello, Joe").await?;
+    /// # greeter.gone().await; Ok(()) }
+    /// ```
+    #[doc(alias("prompt", "expect"))]
+    pub fn wait_for_output(&self, pattern: impl Into<LinePattern>) -> LineWait {
+        let current = self.current();
+        let reader = Arc::new(Mutex::new(current.console.reader()));
+        LineWait::new(
+            current,
+            reader,
+            Some(pattern.into()),
+            UnfinishedLines::Search,
+        )
     }
 
     /// Returns the exit status of the process, even after [`stop`](Self::stop) or

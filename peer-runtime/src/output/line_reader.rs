@@ -127,6 +127,11 @@ impl LineReader {
         Ok(())
     }
 
+    /// Drops the text of the incomplete lines, so that their rests count as whole lines.
+    pub(crate) fn discard_partial_lines(&mut self) {
+        self.splitter = LineSplitter::default();
+    }
+
     /// Returns the incomplete lines that the reader has buffered so far.
     pub(crate) fn partial_lines(&self) -> Vec<Line> {
         self.splitter.clone().finish().collect()

@@ -118,6 +118,30 @@ async fn a_wait_from_now_may_be_awaited_late() -> peer::Result {
 }
 
 #[peer_test]
+async fn a_wait_for_output_finds_each_prompt_once() -> peer::Result {
+    let actions = ["say up", "print Name: ", "read", "print Name: ", "cat"];
+    let peer = peer::start_link(fed_tool(&actions)).await?;
+    let prompt = peer.wait_for_output("Name: ").timeout(DEADLINE).await?;
+    assert_eq!(prompt.bytes(), b"Name: ");
+    assert_eq!(peer.wait_for_output("up").await?.bytes(), b"up\n");
+
+    let old_prompt = peer.wait_for_output("Name: ").from_now();
+    assert!(old_prompt.timeout(SHORT).await.unwrap_err().is_timeout());
+
+    let next_prompt = peer.wait_for_output("Name: ").from_now();
+    peer.input("\n")?;
+    assert_eq!(next_prompt.timeout(DEADLINE).await?, "Name: ");
+
+    // The waits have consumed nothing.
+    peer.end_input()?;
+    peer.gone().await;
+    assert_eq!(peer.next_line().await?, "up");
+    assert_eq!(peer.next_line().await?, "Name: Name: ");
+    assert!(peer.wait_for_output("never").await.unwrap_err().is_noproc());
+    Ok(())
+}
+
+#[peer_test]
 async fn a_wait_times_out_while_the_output_never_ends() -> peer::Result {
     let peer = peer::start_link(tool(&[&format!("forever {}", "x".repeat(99))])).await?;
     let result = peer.wait_for_line("never").timeout(SHORT).await;

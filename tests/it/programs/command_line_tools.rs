@@ -113,7 +113,10 @@ async fn a_prompt_without_a_line_break() -> peer::Result {
     for wait in [tool.wait_for_line("Name"), tool.next_line()] {
         let error = wait.timeout(SHORT).await.unwrap_err();
         assert!(error.is_timeout());
-        says(error, &["but no line break yet", "`output()`", "| Name: "]);
+        says(
+            error,
+            &["but no line break yet", "`wait_for_output`", "| Name: "],
+        );
     }
 
     tool.input("Joe\n")?;

@@ -111,7 +111,7 @@ pub const OPERATIONS: [&[&str]; 21] = [
     &["apply"],
     &["eval"],
     &["next_line"],
-    &["wait_for_line"],
+    &["wait_for_line", "wait_for_output"],
     &["barrier"],
     &["gone"],
     &["state"],
