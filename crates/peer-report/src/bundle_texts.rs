@@ -4,8 +4,8 @@ mod node_facts;
 mod summary;
 mod timeline;
 
-use crate::facts::line::Line;
 use crate::facts::run::RunFacts;
+use crate::fair_log::{self, OutputLimit};
 use crate::foreign::log_groups;
 use crate::page::{self, BundleTexts};
 use crate::render::palette::Palette;
@@ -13,23 +13,30 @@ use crate::render::result::RenderedReport;
 use crate::render::{crashes, stacks};
 use crate::report::Report;
 
-/// The maximum size of the output in a bundle. The newest lines are kept.
+/// The maximum size of the output in a bundle. Each node keeps its newest lines.
 const MAX_OUTPUT_BYTES: usize = 4 << 20;
 
 /// Returns the name and the contents of each text file for the last attempt in `report`. The page
 /// comes last.
 pub fn render_files(report: &Report, run: &RunFacts) -> Vec<(String, String)> {
     let mut result = RenderedReport::full(report);
-    result.details.output = newest_lines_that_fit(result.details.output);
+    let output = &result.last_attempt.output;
+    let line_classes = log_groups::classify(output.iter().map(|line| &*line.text));
+
+    let selected = fair_log::select_lines(output, OutputLimit::Bytes(MAX_OUTPUT_BYTES));
+    let kept_classes: Vec<_> = selected
+        .iter()
+        .map(|kept| line_classes[kept.index])
+        .collect();
+    let kept_lines: Vec<_> = selected.into_iter().map(|kept| kept.line).collect();
+    result.details.output = &kept_lines;
     result.details.repeats_live_output = true;
 
     let mut files = render_plain_text_files(&result, run);
     let plain_text_names: Vec<String> = files.iter().map(|(name, _)| name.clone()).collect();
 
-    let line_classes =
-        log_groups::classify(result.last_attempt.output.iter().map(|line| &*line.text));
     let summary = summary::render_summary(&result, &line_classes, run, plain_text_names.clone());
-    let timeline = timeline::render_timeline(&result, &line_classes);
+    let timeline = timeline::render_timeline(&result, &kept_classes);
     let texts = BundleTexts {
         text_files: &plain_text_names,
         summary: &summary,
@@ -76,16 +83,4 @@ fn render_report(result: &RenderedReport<'_>, run: &RunFacts) -> String {
         }
         _ => report,
     }
-}
-
-/// Returns as many of the last lines of `output` as fit into a bundle.
-fn newest_lines_that_fit(output: &[Line]) -> &[Line] {
-    let mut total_bytes = 0;
-    for (index, line) in output.iter().enumerate().rev() {
-        total_bytes += line.printed_length();
-        if total_bytes > MAX_OUTPUT_BYTES {
-            return &output[index + 1..];
-        }
-    }
-    output
 }

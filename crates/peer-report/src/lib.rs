@@ -17,6 +17,8 @@ pub mod foreign;
 
 pub mod facts;
 
+pub mod fair_log;
+
 pub mod cause;
 
 pub mod rank_failure;

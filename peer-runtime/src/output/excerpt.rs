@@ -9,7 +9,7 @@ use peer_base::util::mutex::Mutex;
 
 use super::journal::{Journal, OutputLoss, OutputSource};
 
-/// The bytes of one read from a peer's output.
+/// The bytes of one read, or of consecutive reads, from a peer's output.
 #[derive(Clone)]
 pub struct JournalExcerpt {
     storage: ExcerptStorage,
@@ -61,6 +61,21 @@ impl JournalExcerpt {
             source,
             is_within_line: false,
         }
+    }
+
+    /// Extends this excerpt by `next`, if that directly follows it in the same stream of the same
+    /// journal. Returns whether it did.
+    pub(super) fn try_extend(&mut self, next: &Self) -> bool {
+        if let ExcerptStorage::Journal(journal, range) = &mut self.storage
+            && let ExcerptStorage::Journal(next_journal, next_range) = &next.storage
+            && Arc::ptr_eq(journal, next_journal)
+            && range.end == next_range.start
+            && self.source == next.source
+        {
+            range.end = next_range.end;
+            return true;
+        }
+        false
     }
 
     /// Copies the bytes, so that this excerpt no longer keeps its journal and the file of that

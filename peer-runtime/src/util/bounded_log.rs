@@ -45,10 +45,6 @@ impl<T> BoundedLog<T> {
         self.entries.iter().map(|sized| &sized.entry)
     }
 
-    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
-        self.entries.iter_mut().map(|sized| &mut sized.entry)
-    }
-
     /// How many entries were dropped since the last [`take`](Self::take).
     pub(crate) fn dropped(&self) -> usize {
         self.dropped

@@ -1,6 +1,7 @@
 //! Retries: decides whether a failed test runs again, and computes the verdict from all its
 //! attempts.
 
+use peer_report::fair_log;
 use peer_report::problem::Problem;
 use peer_report::report::Attempt;
 use peer_report::verdict::TestVerdict;
@@ -58,12 +59,11 @@ pub(super) fn run(
 /// Copies the parts of a retried attempt that stay in the test's final report.
 fn abridge(outcome: &AttemptOutcome) -> AttemptOutcome {
     let attempt = &outcome.attempt;
-    let first_kept_line = attempt.output.len().saturating_sub(KEPT_OUTPUT_LINES);
     AttemptOutcome::from(Attempt {
         problem: attempt.problem.clone(),
         evidence: attempt.evidence.clone(),
         labels: outcome.labels(),
-        output: attempt.output[first_kept_line..].to_vec(),
+        output: fair_log::last_lines(&attempt.output, KEPT_OUTPUT_LINES),
         directory: attempt.directory.clone(),
         blocked_threads: attempt.blocked_threads.clone(),
         ..Attempt::default()

@@ -90,7 +90,8 @@ fn serialize_as_seconds<S: Serializer>(time: &Duration, serializer: S) -> Result
     serializer.serialize_f64(time.as_secs_f64())
 }
 
-/// Renders the file. `line_classes` has an entry for each line of the attempt's output.
+/// Renders the file. `line_classes` has an entry for each line of the output that fits into the
+/// bundle.
 pub(super) fn render_timeline(result: &RenderedReport<'_>, line_classes: &[LineClass]) -> String {
     let attempt = result.last_attempt;
 
@@ -178,18 +179,11 @@ fn band_events(band: &BandSpan) -> Vec<Event<'_>> {
 
 /// Returns the events for the console output that fits into the bundle.
 fn output_events<'a>(result: &RenderedReport<'a>, line_classes: &[LineClass]) -> Vec<Event<'a>> {
-    let mut events = Vec::new();
-    if let Some(note) = result.details.omitted_lines_note() {
-        events.push(Event::new(Duration::ZERO, "note", note));
-    }
-
     let reported_panics = reported_panic_locations(result);
-    let kept_lines = result.details.output;
-    let omitted_count = result.last_attempt.output.len() - kept_lines.len();
-    for (line, class) in kept_lines.iter().zip(&line_classes[omitted_count..]) {
-        events.push(line_event(line, *class, &reported_panics));
-    }
-    events
+    let lines = result.details.output.iter().zip(line_classes);
+    lines
+        .map(|(line, class)| line_event(line, *class, &reported_panics))
+        .collect()
 }
 
 fn line_event<'a>(line: &'a Line, class: LineClass, reported_panics: &[Location]) -> Event<'a> {

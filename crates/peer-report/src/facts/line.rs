@@ -33,6 +33,22 @@ pub enum LineKind {
 }
 
 impl Line {
+    /// Creates the note that stands for the dropped lines of `node` up to the time `at`. Their
+    /// number is 0 if only a part of a line is missing.
+    pub fn gap(at: Duration, node: &str, dropped_lines: usize) -> Self {
+        let text = match dropped_lines {
+            0 => "(earlier output was dropped)".to_owned(),
+            _ => format!("({dropped_lines} earlier lines were dropped)"),
+        };
+        Self {
+            at,
+            node: node.to_owned(),
+            text,
+            is_shown: false,
+            kind: LineKind::Gap(dropped_lines),
+        }
+    }
+
     /// Whether the line belongs to a node.
     pub(crate) fn has_node(&self) -> bool {
         !self.node.is_empty()

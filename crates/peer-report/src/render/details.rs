@@ -22,7 +22,7 @@ pub struct Details<'a> {
     pub comments: Vec<String>,
     /// The barriers at which the test waited, with labels in place of node names.
     pub(crate) barriers: Vec<String>,
-    /// The attempt's output, or as much of its end as fits into a bundle.
+    /// The attempt's output, or as much of it as fits into a bundle.
     pub(crate) output: &'a [Line],
     /// Whether a full report repeats output that was already shown live. Only the report in a
     /// bundle does.
@@ -64,13 +64,6 @@ impl<'a> Details<'a> {
         self.output
             .iter()
             .filter(move |line| includes_live_output || !line.is_shown)
-    }
-
-    /// The note on the lines before `output`, which do not fit into a bundle.
-    pub(crate) fn omitted_lines_note(&self) -> Option<String> {
-        let omitted_lines = self.attempt.output.iter().rev().skip(self.output.len());
-        let count: usize = omitted_lines.map(Line::represented_lines).sum();
-        (count > 0).then(|| format!("[peer] the first {count} lines are left out"))
     }
 
     /// The short name of each node, for the node column of the output.
@@ -185,11 +178,9 @@ impl<'a> Details<'a> {
             return String::new();
         }
 
-        let mut text = format!("\n{}\n", self.timeline_heading(lines.len()));
-        if let Some(note) = self.omitted_lines_note() {
-            text.push_str(&output_lines::format_row(Duration::ZERO, &note, palette));
-        }
-        text + &output_lines::format_lines(&lines, mark, &self.short_names(), palette)
+        let heading = self.timeline_heading(lines.len());
+        let rows = output_lines::format_lines(&lines, mark, &self.short_names(), palette);
+        format!("\n{heading}\n{rows}")
     }
 
     fn timeline_heading(&self, shown_count: usize) -> String {

@@ -13,12 +13,15 @@
 //! b | tick                         b | tick  [+1 similar, also of other nodes]
 //! ```
 //!
+//! A node that has no line among those gets its last one in addition, so that a noisy node does not
+//! hide the others.
+//!
 //! An output that fits into the digest is not folded. The lines of a printed value, such as a
 //! struct or a diff, are never folded into other lines. Only a node that keeps printing similar
 //! values has its older ones folded, each as a whole.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Write;
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -47,7 +50,7 @@ const MAX_LINES_AFTER_FAILURE: usize = 1_000;
 /// How many of the last lines are searched for distinct lines.
 const MAX_SEARCHED_LINES: usize = 4_000;
 /// The maximum number of lines that are added to the distinct lines: the beginning of an error
-/// record, or the last faults of a period.
+/// record, the last faults of a period, or the last lines of displaced nodes.
 const MAX_ADDED_LINES: usize = 4;
 /// How many of the last lines of a node are searched for an error record.
 const MAX_LINES_SEARCHED_FOR_ERROR: usize = 200;
@@ -63,7 +66,43 @@ pub(super) fn digest_until_failure(
         .iter()
         .find_map(|node| last_error_record(output, node))
         .unwrap_or_default();
-    merge(last_distinct_lines(output.iter(), failed_at), error_record)
+    let mut digest = last_distinct_lines(output.iter(), failed_at);
+    digest
+        .nodes
+        .extend(error_record.iter().map(|line| line.node.clone()));
+
+    let displaced = last_lines_of_other_nodes(output, failed_at, &digest.nodes);
+    merge(digest.lines, [error_record, displaced].concat())
+}
+
+/// Returns the last line up to the failure of each node that is not among the `shown_nodes`. The
+/// nodes that have printed most recently come first.
+fn last_lines_of_other_nodes<'a>(
+    output: &'a [Line],
+    failed_at: Option<Duration>,
+    shown_nodes: &HashSet<String>,
+) -> Vec<&'a Line> {
+    let mut last_lines: Vec<&Line> = Vec::new();
+    for line in output.iter().rev() {
+        let is_candidate = line.kind == LineKind::Output
+            && line.has_node()
+            && failed_at.is_none_or(|failed_at| line.at <= failed_at)
+            && !shown_nodes.contains(&line.node)
+            && last_lines.iter().all(|other| other.node != line.node);
+        if is_candidate && is_readable_alone(&line.text) {
+            last_lines.push(line);
+        }
+        if last_lines.len() == MAX_ADDED_LINES {
+            break;
+        }
+    }
+    last_lines
+}
+
+/// Whether a line is neither indented, like a frame of a backtrace, nor the closing bracket of a
+/// value.
+fn is_readable_alone(text: &str) -> bool {
+    !text.starts_with(char::is_whitespace) && text.contains(char::is_alphanumeric)
 }
 
 /// Returns the last faults of a period, with its errors and warnings, or else with the last lines
@@ -82,10 +121,10 @@ pub(super) fn digest_period(output: &[Line], period: &RangeInclusive<Duration>) 
         }
     }
 
-    let mut digest = last_distinct_lines(warnings_and_errors.into_iter(), None);
+    let mut digest = last_distinct_lines(warnings_and_errors.into_iter(), None).lines;
     if digest.is_empty() {
         let until_end = output.iter().filter(|line| line.at <= *period.end());
-        digest = last_distinct_lines(until_end, None);
+        digest = last_distinct_lines(until_end, None).lines;
     }
 
     let last_faults = period_lines
@@ -176,12 +215,19 @@ fn make_readable(text: &str, max_bytes: usize) -> String {
     }
 }
 
+/// The last distinct lines of an output.
+struct DistinctLines {
+    lines: Vec<Line>,
+    /// The nodes that have printed one of those lines, or a similar line that it stands for.
+    nodes: HashSet<String>,
+}
+
 /// Returns the last distinct lines up to the failure. Each stands for the similar lines before it,
 /// and counts them.
 fn last_distinct_lines<'a>(
     output: impl Iterator<Item = &'a Line>,
     failed_at: Option<Duration>,
-) -> Vec<Line> {
+) -> DistinctLines {
     let (output, later_output) = split_at_failure(output.collect(), failed_at);
     let unsearched_count = output.len().saturating_sub(MAX_SEARCHED_LINES);
     let mut lines = clean_up(&output[unsearched_count..]);
@@ -200,11 +246,15 @@ fn last_distinct_lines<'a>(
     } else {
         Counts::Exact
     };
-    folded_entries
-        .into_iter()
-        .rev()
-        .flat_map(|folded| folded.into_lines(counts))
-        .collect()
+
+    let mut nodes = HashSet::new();
+    let mut lines = Vec::new();
+    for folded in folded_entries.into_iter().rev() {
+        nodes.insert(folded.newest.first_line().node.clone());
+        nodes.extend(folded.older_nodes.iter().cloned());
+        lines.extend(folded.into_lines(counts));
+    }
+    DistinctLines { lines, nodes }
 }
 
 /// Returns the lines up to the failure, and those after it. Both are sorted by time.
@@ -454,7 +504,7 @@ mod tests {
         }
 
         let failed_at = Duration::from_secs(failure_second);
-        let digest = last_distinct_lines(lines.iter(), Some(failed_at));
+        let digest = digest_until_failure(&lines, Some(failed_at), &[]);
         digest.iter().map(ToString::to_string).collect()
     }
 
@@ -499,6 +549,17 @@ mod tests {
                 .map(|letter| format!("a | {letter}"))
                 .collect::<Vec<_>>()
         );
+    }
+
+    #[test]
+    fn a_displaced_node_keeps_its_last_line() {
+        let mut lines = printed("quiet", "starting\nwaiting for {\n  b\n}");
+        lines.extend(('a'..='z').map(|letter| ("noisy", letter.to_string())));
+        lines.push(("quiet", "stopping".to_owned()));
+
+        let digest = shown(&lines, lines.len() as u64 - 2);
+        assert_eq!(digest[..2], ["quiet | waiting for {", "noisy | s"]);
+        assert_eq!(digest.len(), 1 + MAX_DISTINCT_LINES);
     }
 
     /// Returns the lines of `text` as the output of `node`.

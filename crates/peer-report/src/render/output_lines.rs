@@ -55,7 +55,7 @@ fn format_line(line: &Line, short_names: &ShortNames<'_>, palette: Palette) -> S
 }
 
 /// Formats a text with the column of times before it, and a newline after it.
-pub(super) fn format_row(at: Duration, text: &str, palette: Palette) -> String {
+fn format_row(at: Duration, text: &str, palette: Palette) -> String {
     let time = palette.dim(format_args!("{:>9}", format_seconds(at)));
     format!("{time} {text}\n")
 }

@@ -391,16 +391,13 @@ fn an_invalid_history_shows_the_time_before_its_wrong_reply() {
 }
 
 #[test]
-fn a_bundle_counts_all_lines_that_it_leaves_out() {
+fn a_bundle_counts_all_lines_that_it_leaves_out_and_keeps_those_of_a_quiet_node() {
     let mut report = failed();
-    let gap = Line {
-        kind: LineKind::Gap(700),
-        ..line("", "dropped")
-    };
     report.attempts[0].output = vec![
-        gap,
+        line("b", "quiet"),
+        Line::gap(Duration::ZERO, "a", 700),
         line("a", "old"),
-        line(&"a".repeat(4 << 20), "large"),
+        line("a", &"x".repeat(4 << 20)),
         line("a", "new"),
     ];
     let texts = bundle_texts::render_files(
@@ -413,7 +410,7 @@ fn a_bundle_counts_all_lines_that_it_leaves_out() {
     for file in ["report.txt", "timeline.jsonl"] {
         let (_, text) = texts.iter().find(|(name, _)| name == file).unwrap();
         assert!(
-            text.contains(" 702 lines") && text.contains("new"),
+            text.contains("(702 ") && text.contains("new") && text.contains("quiet"),
             "{text}"
         );
     }

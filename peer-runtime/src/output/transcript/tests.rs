@@ -1,5 +1,5 @@
 use super::*;
-use crate::output::journal::Journal;
+use crate::output::journal::{Journal, OutputSource};
 
 /// Prints as a peer with this journal does.
 fn printer<'a>(
@@ -41,17 +41,18 @@ fn a_report_has_the_lines_that_were_shown_live() {
     a(OutputSource::Console, "o\nlast");
     transcript.flush();
 
-    let expected = [
+    let live = [
         "a | one",
         "a | between",
         "b | [peer] killed",
         "b | unfinished",
-        "a | two",
-        "a | last",
     ];
+    assert_eq!(*shown.lock(), live);
+
+    // In a report, an unfinished line stands where it began.
+    let expected = [live[0], live[3], live[1], live[2], "a | two", "a | last"];
     let lines = transcript.logged_lines_with([], LogAccess::Take, usize::MAX);
     assert_eq!(texts(&lines), expected);
-    assert_eq!(*shown.lock(), expected[..4]);
     assert_eq!(lines.iter().position(|line| !line.is_shown), Some(4));
     assert_eq!(transcript.logged_lines(), []);
 }
@@ -85,6 +86,62 @@ fn every_line_is_whole_or_counted_as_dropped() {
         assert_eq!(numbers, (numbers[0]..6_000).collect::<Vec<_>>());
         assert!(numbers.len() > 3_500);
     }
+}
+
+#[test]
+fn a_noisy_node_does_not_displace_a_quiet_one() {
+    let transcript = Transcript::with_limits(None, MAX_LINE_BYTES, 10_000);
+    let [quiet, noisy] =
+        ["quiet", "noisy"].map(|node| printer(&transcript, node, Journal::default()));
+    quiet(OutputSource::Console, "up\n");
+    for _ in 0..1_000 {
+        noisy(OutputSource::Console, "tick\n");
+    }
+
+    for min_lines in [usize::MAX, 2] {
+        let lines = transcript.logged_lines_with([], LogAccess::Copy, min_lines);
+        assert_eq!(lines[0].to_string(), "quiet | up");
+        assert_eq!(lines[1].node, "noisy");
+        assert_eq!(lines[1].kind, LineKind::Gap(1_000 - lines[2..].len()));
+    }
+}
+
+#[test]
+fn flushed_dots_cost_only_their_bytes() {
+    let transcript = Transcript::with_limits(None, MAX_LINE_BYTES, 10_000);
+    let [a, b] = ["a", "b"].map(|node| printer(&transcript, node, Journal::default()));
+    a(OutputSource::Console, "loading\n");
+    for _ in 0..1_000 {
+        a(OutputSource::Console, ".");
+        b(OutputSource::Console, ".");
+    }
+    a(OutputSource::Console, " done\n");
+
+    let dots = ".".repeat(1_000);
+    let expected = [
+        "a | loading".to_owned(),
+        format!("b | {dots}"),
+        format!("a | {dots} done"),
+    ];
+    assert_eq!(texts(&transcript.logged_lines()), expected);
+}
+
+#[test]
+fn the_unfinished_line_of_a_running_process_is_listed_and_can_go_on() {
+    let transcript = Transcript::for_test(None);
+    let print = printer(&transcript, "a", Journal::default());
+    print(OutputSource::Console, "Name: ");
+    transcript.add_fault("a", "paused");
+    assert_eq!(
+        texts(&transcript.logged_lines()),
+        ["a | Name: ", "a | [peer] paused"]
+    );
+
+    print(OutputSource::Console, "Joe\n");
+    assert_eq!(
+        texts(&transcript.logged_lines()),
+        ["a | [peer] paused", "a | Name: Joe"]
+    );
 }
 
 #[test]
@@ -134,7 +191,7 @@ fn the_newest_lines_need_no_older_reads() {
 
     assert_eq!(
         texts(&transcript.logged_lines_with([], LogAccess::Copy, 2)),
-        ["(2 earlier lines were dropped)", "a | 33", "a | 44"]
+        ["a | (2 earlier lines were dropped)", "a | 33", "a | 44"]
     );
 }
 
@@ -148,6 +205,7 @@ fn a_new_line_is_whole_although_it_began_long_ago() {
             a(OutputSource::Console, text);
         }
         for _ in 0..9 {
+            a(OutputSource::Stderr, "tick\n");
             b(OutputSource::Console, "tick\n");
         }
         a(OutputSource::Console, rest);
@@ -155,7 +213,7 @@ fn a_new_line_is_whole_although_it_began_long_ago() {
 
         let lines = transcript.logged_lines_with([], LogAccess::Copy, 2);
         assert_eq!(lines[0].kind, LineKind::Gap(1));
-        assert_eq!(lines.last().unwrap().text, "migrating... FAILED");
+        assert!(texts(&lines).contains(&"a | migrating... FAILED".to_owned()));
     }
 }
 

@@ -10,6 +10,7 @@ use peer_base::util::sort;
 use peer_report::facts::labels::Labels;
 use peer_report::facts::line::Line;
 use peer_report::facts::timeline::BandSpan;
+use peer_report::fair_log;
 
 use super::Scope;
 use crate::control::peer::Peer;
@@ -188,7 +189,8 @@ impl Scope {
         self.collect_newest_output(others, collection, usize::MAX)
     }
 
-    /// Like [`Self::collect_output`], but reads and returns only the newest `max_lines` lines.
+    /// Like [`Self::collect_output`], but reads and returns only `max_lines` lines, among which
+    /// each peer has its newest. A note for each peer counts the others.
     pub fn collect_newest_output(
         &self,
         others: &[Self],
@@ -208,7 +210,9 @@ impl Scope {
 
         // The sort is stable, so lines with the same timestamp keep their order.
         sort::by_key(&mut lines, |line| line.at);
-        lines.drain(..lines.len().saturating_sub(max_lines));
+        if lines.len() > max_lines {
+            lines = fair_log::last_lines(&lines, max_lines);
+        }
         lines.shrink_to_fit();
         lines
     }
