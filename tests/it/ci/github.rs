@@ -45,7 +45,7 @@ fn text_of_users_is_no_workflow_command() {
         }
         says(
             text(folder.path("summary.md")),
-            &[" `` ", "`Vec<u8>` *a* ##[error]b ``\n"],
+            &[" `` ", "`Vec<u8>` *a* ##[error]b .. ``\n"],
         );
 
         let [(_, summary)] = bundles(&folder);

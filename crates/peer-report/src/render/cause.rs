@@ -11,12 +11,14 @@
 //! ```
 
 use std::fmt;
+use std::ops::Range;
 use std::time::Duration;
 
 use peer_base::diag::location::Location;
 use peer_base::text::truncate;
 
 use super::failure_text::FailureText;
+use super::shortened::CUT_MARK;
 use super::{facts, findings, shortened};
 use crate::cause::first_cause::FirstCause;
 use crate::cause::ranking::Diagnosis;
@@ -135,7 +137,8 @@ impl Cause {
         self.label(before) + assertion
     }
 
-    /// Says in one line what went wrong and where, for nextest and JUnit.
+    /// Says in one line what went wrong and where, for nextest and JUnit. Marks each place at which
+    /// it leaves out a part of a message.
     pub(super) fn headline(&self) -> String {
         let mut headline = String::new();
         if let Some(proven) = &self.proven
@@ -150,22 +153,29 @@ impl Cause {
             Some(message) => self.label_message(message),
             None => self.label_message(&self.failure.message),
         };
-        let first_paragraph: Vec<&str> = message
-            .lines()
-            .map(str::trim)
-            .take_while(|line| !line.is_empty())
-            .collect();
-        let Some((first_line, later_lines)) = first_paragraph.split_first() else {
+        let lines: Vec<&str> = message.trim().lines().map(str::trim).collect();
+        let Some((first_line, later_lines)) = lines.split_first() else {
             return headline;
         };
         headline.push_str(": ");
         headline.push_str(&self.without_repeated_location(first_line));
 
-        let continuation = continuation_lines(first_line, later_lines);
-        for line in continuation.iter().take(MAX_CONTINUATION_LINES) {
+        let paragraph_length = later_lines
+            .iter()
+            .take_while(|line| !line.is_empty())
+            .count();
+        let mut shown = continuation_lines(first_line, &later_lines[..paragraph_length]);
+        shown.end = shown.end.min(shown.start + MAX_CONTINUATION_LINES);
+        if shown.start > 0 {
+            headline.push_str(CUT_MARK);
+        }
+        for line in &later_lines[shown.clone()] {
             let separator = if headline.ends_with(':') { " " } else { "; " };
             headline.push_str(separator);
             headline.push_str(line);
+        }
+        if shown.end < later_lines.len() {
+            headline.push_str(CUT_MARK);
         }
         headline
     }
@@ -244,7 +254,8 @@ fn format_delay(delay: Option<Duration>) -> String {
     }
 }
 
-/// Chooses the lines of a message that complete its first line, and so belong in the headline.
+/// Chooses those `later_lines` of a message that complete its first line, and so belong in the
+/// headline.
 ///
 /// The message may come from any library, so the choice uses only its layout:
 ///
@@ -256,23 +267,23 @@ fn format_delay(delay: Option<Duration>) -> String {
 ///                                       >   missing:                            and so on
 ///                                       >     `n-1`: idle
 /// ```
-fn continuation_lines<'a>(first_line: &str, later_lines: &'a [&'a str]) -> &'a [&'a str] {
+fn continuation_lines(first_line: &str, later_lines: &[&str]) -> Range<usize> {
     if first_line.ends_with(':') {
-        return later_lines;
+        return 0..later_lines.len();
     }
 
     // Of several labelled parts, the last is the conclusion if it announces a list.
     if let Some(last_part) = later_lines.iter().rposition(|line| is_labelled(line))
         && later_lines[last_part].ends_with(':')
     {
-        return &later_lines[last_part..];
+        return last_part..later_lines.len();
     }
 
     let compared_values = later_lines
         .iter()
         .take_while(|line| is_compared_value(line))
         .count();
-    &later_lines[..compared_values]
+    0..compared_values
 }
 
 /// Whether a line begins with one word and a colon, such as `missing:`. A hint does not count.
@@ -325,26 +336,28 @@ mod tests {
             |message: &str| Cause::without_evidence(FailureText::new("a", message)).headline();
         assert_eq!(
             (headline(""), headline("no disk\nnor tape\n")),
-            ("a".to_owned(), "a: no disk".to_owned())
+            ("a".to_owned(), "a: no disk ..".to_owned())
         );
+        assert_eq!(headline("no disk\n\n"), "a: no disk");
+        assert_eq!(headline("\nb:\n  1\n\nc"), "a: b: 1 ..");
         assert_eq!(
             headline("b:\n  1\n  2:\n  3\n  4\n  5"),
-            "a: b: 1; 2: 3; 4",
+            "a: b: 1; 2: 3; 4 ..",
             "four lines at most"
         );
         let assertion = "not equal: no copy\n  left: None\n right: Some(1)\nand so on";
         assert_eq!(
             headline(assertion),
-            "a: not equal: no copy; left: None; right: Some(1)"
+            "a: not equal: no copy; left: None; right: Some(1) .."
         );
         let barrier = "timed out after 3s\n  arrived:\n    the test\n  missing:\n    `n-1`: idle";
         assert_eq!(
             headline(barrier),
-            "a: timed out after 3s; missing: `n-1`: idle"
+            "a: timed out after 3s ..; missing: `n-1`: idle"
         );
         assert_eq!(
             headline("timed out\narrived:\n  the test\nmissing: 1 of 2 parties; all have arrived"),
-            "a: timed out"
+            "a: timed out .."
         );
     }
 }

@@ -9,6 +9,7 @@ use peer_base::diag::hang::{ChainEnd, MissingActors, ReportedActor, UnansweredRe
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::format_tenths;
 
+use super::shortened::CUT_MARK;
 use super::waits;
 use crate::cause::evidence::{Call, LostError, Panic};
 use crate::cause::first_cause::{CauseClass, Finding, FirstCause, MergedFinding};
@@ -107,7 +108,13 @@ pub(crate) fn render_in_one_line(cause: &FirstCause) -> Option<String> {
     let line = match first_finding {
         Finding::Request(request) => render_request_in_one_line(request),
         Finding::Cycle(cycle) => waits::render_cycle_in_one_line(cycle),
-        finding => first_line(&render_finding(finding, EventAge::Omitted)),
+        finding => {
+            let mut line = first_line(&render_finding(finding, EventAge::Omitted));
+            if has_message_of_several_lines(finding) {
+                line.push_str(CUT_MARK);
+            }
+            line
+        }
     };
 
     if let Some(proof) = cause.proofs.first()
@@ -119,6 +126,16 @@ pub(crate) fn render_in_one_line(cause: &FirstCause) -> Option<String> {
     } else {
         Some(line)
     }
+}
+
+fn has_message_of_several_lines(finding: &Finding) -> bool {
+    let message = match finding {
+        Finding::Exit(exit) => &exit.description,
+        Finding::Panic(panic) => &panic.message,
+        Finding::LostError(error) => &error.text,
+        _ => return false,
+    };
+    message.trim_end().contains('\n')
 }
 
 /// Names only the end of a request's wait chain, which is its most informative part.

@@ -142,10 +142,13 @@ fn remainders(is_kept: &[bool]) -> Vec<Remainder> {
     remainders
 }
 
+/// Follows a text of which a part is left out.
+pub(super) const CUT_MARK: &str = " ..";
+
 pub(super) fn shorten_line(line: &str, max_bytes: usize) -> String {
     let beginning = truncate::prefix(line, max_bytes);
     if beginning.len() < line.len() {
-        format!("{beginning} ..")
+        format!("{beginning}{CUT_MARK}")
     } else {
         line.to_owned()
     }

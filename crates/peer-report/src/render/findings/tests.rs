@@ -255,3 +255,19 @@ fn a_missing_task_is_named_by_its_function() {
                     ended, or the node has another role; on `a` it is at kv.rs:1";
     assert_eq!(render_missing_actors(&lost_task()), expected);
 }
+
+#[test]
+fn one_line_marks_the_cut_of_a_panic_message() {
+    let summary = |message: &str| {
+        let mut panic = samples::panic("a", 1, 0, PanicRole::Original);
+        panic.message = message.to_owned();
+        let cause = FirstCause {
+            proofs: vec![on_one_node(Finding::Panic(panic))],
+            ..FirstCause::default()
+        };
+        render_in_one_line(&cause).unwrap()
+    };
+
+    assert!(summary("no disk").ends_with(": no disk"));
+    assert!(summary("no disk\nnor tape").ends_with(": no disk .."));
+}
