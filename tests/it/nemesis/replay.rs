@@ -17,7 +17,7 @@ pub(super) fn run_forgetful(variables: &[(&str, &str)]) -> FailedRun {
 
 #[peer_test(weight = 2)]
 async fn the_seed_and_the_file_repeat_the_schedule() -> peer::Result {
-    let first = run_forgetful(&[]);
+    let first = run_forgetful(&[("PEER_TIMETRAP_FACTOR", "7")]);
     let seed = first.suggested("PEER_SEED");
     let executable = Harness::Main.executable();
     first.ran.says(&[
@@ -25,7 +25,7 @@ async fn the_seed_and_the_file_repeat_the_schedule() -> peer::Result {
             "{} --exact nemesis::replay::forgetful",
             executable.display()
         ),
-        &format!("played.txt PEER_SEED={seed} "),
+        &format!("played.txt PEER_SEED={seed} PEER_TIMETRAP_FACTOR=7 "),
     ]);
     says(
         &first.summary["location"],

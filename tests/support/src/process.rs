@@ -37,7 +37,7 @@ const SCALES: [&str; 13] = [
 ];
 
 /// The variables that are meant for the harness of this test, not for a command that it runs.
-const HARNESS_VARIABLES: [&str; 7] = [
+const HARNESS_VARIABLES: [&str; 8] = [
     "PEER_BOOT_DEBUG",
     "PEER_FAIL_ON_SKIP",
     "PEER_STRICT",
@@ -45,6 +45,7 @@ const HARNESS_VARIABLES: [&str; 7] = [
     "RUST_TEST_NOCAPTURE",
     "RUST_TEST_THREADS",
     "RUST_TEST_SHUFFLE",
+    "RUSTUP_TOOLCHAIN_SOURCE",
 ];
 
 /// An output stream of a process.

@@ -115,12 +115,9 @@ pub(super) fn replay_command(
     file: &'static str,
     can_shrink: bool,
 ) -> Replay {
-    let test_command =
-        rerun::command_or_executable(&test.path(), rerun::IgnoreStatus::of_test(test));
-    let command = match trial.seed.get() {
-        Some(seed) => format!("PEER_SEED={seed} {test_command}"),
-        None => test_command,
-    };
+    let ignored = rerun::IgnoreStatus::of_test(test);
+    let seed = trial.seed.get().copied();
+    let command = rerun::replay_command(&test.path(), ignored, seed, NEMESIS_VARIABLE);
 
     // No seed draws the learned triggers of a round, or a schedule of the shrinker. So the command
     // that reruns such a test must name the file.

@@ -12,8 +12,9 @@
 //! The command is for the workspace directory. It repeats the target, the features of the package,
 //! the profiles, `--target`, and the flag for an ignored test. It sets `PEER_SEED` to the seed of
 //! the nemesis, the exploration or the network, or else to the value of this run, and repeats those
-//! of `REPEATED_VARIABLES` that are set. It has no other variable, such as `RUSTFLAGS`, and no
-//! toolchain. A nextest archive does not record the features of its build.
+//! of `REPEATED_VARIABLES` that are set. It names the toolchain if the run was started as
+//! `cargo +TOOLCHAIN`. It has no other variable, such as `RUSTFLAGS`. A nextest archive does not
+//! record the features of its build.
 //!
 //! There is no command for a hook, for a doctest, or for a test that ran after others of its
 //! `sequence`.
@@ -31,11 +32,13 @@ use super::runner;
 use crate::declare::Test;
 
 /// The environment variables that change a test's behavior. The rerun command includes the
-/// variables that are set.
-const REPEATED_VARIABLES: [&str; 8] = [
+/// variables that are set. The URLs of existing databases are left out, because a report masks their
+/// passwords.
+const REPEATED_VARIABLES: [&str; 9] = [
     "PEER_CRASH_STATE",
     "PEER_NEMESIS",
     "PEER_PLACEMENT",
+    "PEER_PLACEMENT_ARGS",
     "PEER_TIMETRAP_FACTOR",
     "PEER_FAIL_ON_SKIP",
     "PEER_STRICT",
@@ -82,6 +85,30 @@ pub(crate) fn command_with_variables(
     seed: Option<u64>,
     schedule: Option<&Path>,
 ) -> Option<String> {
+    let assignments = assign_variables(seed, |name| match schedule {
+        Some(file) if name == NEMESIS_VARIABLE => Some(file.display().to_string()),
+        _ => setting::read_text(name),
+    });
+    Some(assignments + &command(test, ignored)?)
+}
+
+/// Returns the command that replays a saved file, except for the assignment of `file_variable`,
+/// which names that file. It has the same other variables as `command_with_variables`. If there is
+/// no such command, it runs this executable directly.
+pub fn replay_command(
+    test: &str,
+    ignored: IgnoreStatus,
+    seed: Option<u64>,
+    file_variable: &str,
+) -> String {
+    let assignments = assign_variables(seed, |name| {
+        setting::read_text(name).filter(|_| name != file_variable)
+    });
+    assignments + &command_or_executable(test, ignored)
+}
+
+/// Returns the assignments of the seed, and of those `REPEATED_VARIABLES` that have a value.
+fn assign_variables(seed: Option<u64>, value_of: impl Fn(&str) -> Option<String>) -> String {
     let mut assignments = String::new();
     let mut assign = |name: &str, value: Option<String>| {
         if let Some(value) = value {
@@ -95,36 +122,50 @@ pub(crate) fn command_with_variables(
     };
     assign("PEER_SEED", seed);
     for name in REPEATED_VARIABLES {
-        let value = match schedule {
-            Some(file) if name == NEMESIS_VARIABLE => Some(file.display().to_string()),
-            _ => setting::read_text(name),
-        };
-        assign(name, value);
+        assign(name, value_of(name));
     }
-
-    let bare_command = command(test, ignored)?;
-    Some(assignments + &bare_command)
+    assignments
 }
 
 /// Returns the command that reruns `test`. Returns `None` if cargo or nextest started an executable
 /// that is outside cargo's directories.
-pub(crate) fn command(test: &str, ignored: IgnoreStatus) -> Option<String> {
-    match cargo::own_executable_kind() {
-        Some(ExecutableKind::TestTarget(build)) if runner::is_nextest() => Some(nextest_command(
-            build,
-            setting::read_text("NEXTEST_PROFILE").as_deref(),
-            test,
-            ignored,
-        )),
-        Some(ExecutableKind::TestTarget(build)) => Some(cargo_command(build, test, ignored)),
-        Some(ExecutableKind::OtherTarget) | None => Some(direct_command(test, ignored)),
-        Some(ExecutableKind::OutsideCargo) => None,
+fn command(test: &str, ignored: IgnoreStatus) -> Option<String> {
+    let build = match cargo::own_executable_kind() {
+        Some(ExecutableKind::TestTarget(build)) => build,
+        Some(ExecutableKind::OtherTarget) | None => return Some(direct_command(test, ignored)),
+        Some(ExecutableKind::OutsideCargo) => return None,
+    };
+
+    let arguments = if runner::is_nextest() {
+        let profile = setting::read_text("NEXTEST_PROFILE");
+        nextest_arguments(build, profile.as_deref(), test, ignored)
+    } else {
+        cargo_test_arguments(build, test, ignored)
+    };
+    match toolchain_argument() {
+        Some(toolchain) => Some(format!("cargo {} {arguments}", shell::quote(&toolchain))),
+        None => Some(format!("cargo {arguments}")),
     }
 }
 
 /// Returns the result of `command`, or else the command that runs this executable directly.
-pub fn command_or_executable(test: &str, ignored: IgnoreStatus) -> String {
+pub(crate) fn command_or_executable(test: &str, ignored: IgnoreStatus) -> String {
     command(test, ignored).unwrap_or_else(|| direct_command(test, ignored))
+}
+
+/// Returns the argument with which the user has chosen the toolchain, such as `+nightly`. Rustup
+/// says since its version 1.29 how the toolchain was chosen. A default, a file in the workspace or
+/// a variable of the shell also applies to the rerun.
+fn toolchain_argument() -> Option<String> {
+    if env::var("RUSTUP_TOOLCHAIN_SOURCE").ok()? != "cli" {
+        return None;
+    }
+    let toolchain = env::var("RUSTUP_TOOLCHAIN").ok()?;
+
+    // Leave out the host, as in `-x86_64-apple-darwin`, so that other machines can run the command.
+    let host_start = format!("-{}-", env::consts::ARCH);
+    let channel = toolchain.split(&host_start).next()?;
+    Some(format!("+{channel}"))
 }
 
 /// The command that runs this executable directly, without cargo or nextest.
@@ -145,21 +186,21 @@ fn libtest_filter_args(test: &str, ignored: IgnoreStatus) -> impl Iterator<Item 
     flag.into_iter().chain(["--exact", test])
 }
 
-fn cargo_command(build: &TestTargetSelector, test: &str, ignored: IgnoreStatus) -> String {
-    let mut words = vec!["cargo", "test"];
+fn cargo_test_arguments(build: &TestTargetSelector, test: &str, ignored: IgnoreStatus) -> String {
+    let mut words = vec!["test"];
     words.extend(cargo_target_args(build, "--profile"));
     words.push("--");
     words.extend(libtest_filter_args(test, ignored));
     shell::join(&words)
 }
 
-fn nextest_command(
+fn nextest_arguments(
     build: &TestTargetSelector,
     nextest_profile: Option<&str>,
     test: &str,
     ignored: IgnoreStatus,
 ) -> String {
-    let mut words = vec!["cargo", "nextest", "run"];
+    let mut words = vec!["nextest", "run"];
     words.extend(cargo_target_args(build, "--cargo-profile"));
     if let Some(profile) = nextest_profile
         && profile != "default"
@@ -204,20 +245,20 @@ mod tests {
     #[test]
     fn each_runner_gets_its_own_flags() {
         assert_eq!(
-            cargo_command(&build("debug"), "a::b", IgnoreStatus::No),
-            "cargo test -p kv --lib -- --exact a::b"
+            cargo_test_arguments(&build("debug"), "a::b", IgnoreStatus::No),
+            "test -p kv --lib -- --exact a::b"
         );
         assert_eq!(
-            cargo_command(&build("ci"), "r#in", IgnoreStatus::Unknown),
-            "cargo test -p kv --lib --profile ci -- --include-ignored --exact 'r#in'"
+            cargo_test_arguments(&build("ci"), "r#in", IgnoreStatus::Unknown),
+            "test -p kv --lib --profile ci -- --include-ignored --exact 'r#in'"
         );
         assert_eq!(
-            nextest_command(&build("release"), Some("default"), "a::b", IgnoreStatus::No),
-            "cargo nextest run -p kv --lib --release -E 'test(=a::b)'"
+            nextest_arguments(&build("release"), Some("default"), "a::b", IgnoreStatus::No),
+            "nextest run -p kv --lib --release -E 'test(=a::b)'"
         );
         assert_eq!(
-            nextest_command(&build("ci"), Some("slow"), "a", IgnoreStatus::Yes),
-            "cargo nextest run -p kv --lib --cargo-profile ci --profile slow --run-ignored all -E \
+            nextest_arguments(&build("ci"), Some("slow"), "a", IgnoreStatus::Yes),
+            "nextest run -p kv --lib --cargo-profile ci --profile slow --run-ignored all -E \
              'test(=a)'"
         );
     }

@@ -68,6 +68,25 @@ pub(super) fn collect(
     statuses
 }
 
+/// Marks the peers as failed whose crashes the test has not noticed.
+pub(super) fn mark_crashed(
+    statuses: &mut [NodeStatus],
+    scope: &Scope,
+    shared_nodes: &AttemptPeers,
+) {
+    let exits = scope.incidents().linked_exits();
+    let own = exits.iter().filter(|exit| exit.is_unobserved_crash());
+    let shared = shared_nodes.all().filter(|node| node.crash.is_some());
+
+    let mut crashed_names: Vec<&str> = own.map(|exit| &*exit.node).collect();
+    crashed_names.extend(shared.map(|node| &*node.id.name));
+    for status in statuses {
+        if crashed_names.contains(&&*status.id.name) {
+            status.failure.get_or_insert(NodeFailure::Exit);
+        }
+    }
+}
+
 /// Whether another test of this process has run at the same time as that of `scope`.
 fn has_company(scope: &Scope) -> bool {
     let may_have_plain_tests =

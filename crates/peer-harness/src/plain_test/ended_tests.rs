@@ -484,11 +484,13 @@ fn print_crash_of_failed_test(scope: &Scope, outcome: &AttemptOutcome, crash: Pr
         return;
     }
 
-    if let Problem::UnnoticedCrash(exits) = crash {
-        for exit in exits {
-            report::print_note(scope.name(), &RunNote::Problem(exit.text));
-        }
-    } else {
-        report::print_note(scope.name(), &RunNote::Problem(crash.to_string()));
+    let lines = match crash {
+        Problem::UnnoticedCrash(exits) => exits.into_iter().map(|exit| exit.text).collect(),
+        crash => vec![crash.to_string()],
+    };
+    let labels = scope.labels();
+    for line in lines {
+        let line = labels.replace_names_for_terminal(&line);
+        report::print_note(scope.name(), &RunNote::Problem(line));
     }
 }

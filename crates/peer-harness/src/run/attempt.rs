@@ -128,6 +128,8 @@ pub(super) fn run(
     collect_evidence(&mut outcome, &scope, status, shared_incidents.failures);
     if let Some(failed_at) = failed_at {
         diagnose_failure(&mut outcome, &scope, failed_at);
+    } else if status == BodyStatus::Failed {
+        outcome.add_node_facts(&scope);
     }
     // The test's own comments come before those that the steps above have added.
     outcome

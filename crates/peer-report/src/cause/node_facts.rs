@@ -169,7 +169,7 @@ impl NodeFacts {
     }
 
     /// Returns only what may explain why a peer has gone down: its messages, and the log files.
-    pub(super) fn about_failed_peers(&self) -> Self {
+    pub fn about_failed_peers(&self) -> Self {
         Self {
             logs: self.logs.about_failed_peers(),
             log_files: self.log_files.clone(),

@@ -15,7 +15,7 @@ pub struct Replay {
     pub variable: &'static str,
     /// The name of the file in the bundle.
     pub file: &'static str,
-    /// The shell command that runs the test.
+    /// The shell command that runs the test, with all variables except that one.
     pub command: String,
     /// Whether the report suggests shrinking the schedule.
     pub can_shrink: bool,

@@ -24,6 +24,7 @@ async fn the_bundle_has_the_state_and_a_command_that_replays_it() -> peer::Resul
     let dump_dir = priv_dir()?;
     let mut first = under_main!("fails");
     first.env("PEER_DUMP_DIR", &dump_dir);
+    first.env("PEER_TIMETRAP_FACTOR", "7");
     // Without the variable of cargo, the printed command runs the executable directly.
     first.env_remove("CARGO_PKG_NAME");
     let report = run(&mut first).failed().stdout;
@@ -31,6 +32,7 @@ async fn the_bundle_has_the_state_and_a_command_that_replays_it() -> peer::Resul
         .lines()
         .find_map(|line| line.trim().strip_prefix("replay: "))
         .unwrap();
+    support::says(replay_line, &[" PEER_TIMETRAP_FACTOR=7 "]);
 
     // The workload does not run again, so its fix changes nothing.
     let mut replay = command("sh");

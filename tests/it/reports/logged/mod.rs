@@ -5,13 +5,15 @@ use std::process::Command;
 
 use peer::prelude::*;
 use serde_json::Value;
-use support::dumps::{bundles, dumping, remove_kept};
+use support::dumps::{bundles, dumping, remove_kept, text};
 use support::{Folder, run, says, under_libtest};
 
 /// The output and the `summary.json` of a subject that has failed.
 struct FailedRun {
     output: String,
     summary: Value,
+    /// The whole report in the bundle.
+    report: String,
 }
 
 impl FailedRun {
@@ -19,11 +21,16 @@ impl FailedRun {
         let folder = Folder::new();
         let output = run(&mut dumping(subject, &folder)).failed().text();
 
-        let [(_, summary)] = bundles(&folder);
+        let [(bundle, summary)] = bundles(&folder);
+        let report = text(bundle.join("report.txt"));
         if summary["directory"].is_string() {
             remove_kept(&summary);
         }
-        Self { output, summary }
+        Self {
+            output,
+            summary,
+            report,
+        }
     }
 
     fn cause(&self) -> &str {
@@ -97,4 +104,63 @@ fn a_written_log_file_is_named_also_without_a_bundle() {
             &[&format!("{MAIN_SEPARATOR}error.log:\n  no upstream\n")],
         );
     }
+}
+
+#[peer_test]
+fn a_noisy_peer_does_not_displace_the_lines_and_the_prompt_of_a_quiet_one() {
+    let failed = FailedRun::of(under_libtest!("has_a_quiet_and_a_noisy_peer"));
+    // The report has 4 MiB, so an assertion must not print it.
+    let (before_failure, _) = failed.report.split_once("-- the failure --").unwrap();
+    for part in [
+        "quiet | opened the ledger",
+        "quiet | Name: ",
+        "noisy | done",
+    ] {
+        assert!(before_failure.contains(part), "no `{part}`");
+    }
+    assert!(!before_failure.contains("noisy | ready"));
+
+    let (_, brief_report) = failed.output.rsplit_once("output of all nodes").unwrap();
+    says(brief_report, &["quiet | Name: "]);
+}
+
+#[peer_test]
+fn an_unnoticed_crash_has_the_messages_of_its_peer() {
+    for subject in [
+        under_libtest!("misses_a_crash"),
+        under_libtest!("misses_a_crash_in_a_plain_test"),
+    ] {
+        let failed = FailedRun::of(subject);
+        says(failed.cause(), &["`api` logged", "no variable BROKER"]);
+        assert!(!failed.cause().contains("no index"), "{}", failed.cause());
+    }
+}
+
+#[peer_test]
+fn a_strict_warning_has_the_messages_of_all_peers() {
+    let failed = FailedRun::of(under_libtest!("has_a_strict_warning"));
+    says(failed.cause(), &["`api` warned", "no index"]);
+}
+
+#[peer_test]
+fn the_warning_of_a_passing_test_has_the_label_of_its_peer() {
+    let ran = run(&mut under_libtest!("has_a_warning")).passed();
+    ran.says(&["(panic): `api` "]);
+}
+
+#[peer_test]
+fn a_crash_that_the_test_has_seen_is_a_fact_and_no_proof() {
+    let failed = FailedRun::of(under_libtest!("fails_after_a_crash_that_it_has_seen"));
+    assert!(
+        failed.cause().starts_with("peer test"),
+        "{}",
+        failed.cause()
+    );
+    says(failed.cause(), &["`api` is down"]);
+}
+
+#[peer_test]
+fn the_last_line_about_a_crash_has_the_label_of_its_peer() {
+    let failed = FailedRun::of(under_libtest!("fails_after_a_crash_that_it_has_missed"));
+    says(&failed.output, &["that_it_has_missed`: `api` went down"]);
 }
