@@ -8,9 +8,9 @@ mod checks;
 
 use proc_macro2::TokenStream;
 use quote::{quote, quote_spanned};
-use syn::Attribute;
+use syn::{Attribute, Meta};
 
-use self::checks::{check_arguments, check_function, makes_a_test, nodes_argument};
+use self::checks::{check_arguments, check_function, is_test_log, makes_a_test, nodes_argument};
 use crate::arguments::MacroArguments;
 use crate::attributes::TestAttributes;
 use crate::errors::MacroErrors;
@@ -66,6 +66,11 @@ pub(crate) fn expand(argument_tokens: TokenStream, item: TokenStream) -> TokenSt
         return with_test_attribute_last(&function, &crate_path, &argument_tokens);
     }
 
+    if let Some(index) = function.attributes.iter().position(is_plain_test_log) {
+        let test_log = function.attributes.remove(index);
+        return wrapped_in(&test_log, &function, &crate_path, &argument_tokens);
+    }
+
     let attributes = TestAttributes::sort(&function.attributes, &mut errors);
     check_function(&function, &attributes, &arguments, &mut errors);
     if errors.is_empty() {
@@ -87,6 +92,23 @@ fn makes_cases(attribute: &Attribute) -> bool {
         &*attribute_name(attribute),
         "rstest" | "test_case" | "test_matrix"
     )
+}
+
+/// Whether the attribute is `#[test_log::test]`, without an argument.
+fn is_plain_test_log(attribute: &Attribute) -> bool {
+    is_test_log(attribute) && matches!(attribute.meta, Meta::Path(_))
+}
+
+/// Emits the function with `#[wrapper(peer::test(..))]`. The wrapper changes the body, and then
+/// applies its argument in place of `#[test]`. That second expansion checks the arguments again.
+fn wrapped_in(
+    wrapper: &Attribute,
+    function: &AnnotatedFunction,
+    crate_path: &TokenStream,
+    arguments: &TokenStream,
+) -> TokenStream {
+    let wrapper = wrapper.path();
+    quote!(#[#wrapper(#crate_path::test(#arguments))] #function)
 }
 
 /// Whether the attribute belongs only on a test.

@@ -18,6 +18,14 @@ pub(super) fn makes_a_test(attribute: &Attribute) -> bool {
     matches!(&*attribute_name(attribute), "test" | "peer_test")
 }
 
+/// Whether the attribute is `test_log::test`, which starts a logger before the body of a test.
+pub(super) fn is_test_log(attribute: &Attribute) -> bool {
+    let segments = attribute.path().segments.iter();
+    segments
+        .map(|segment| &segment.ident)
+        .eq(["test_log", "test"])
+}
+
 /// Rejects arguments that have no meaning without another one, or that contradict another one.
 pub(super) fn check_arguments(arguments: &MacroArguments, errors: &mut MacroErrors) {
     if let Some(versions) = arguments.get("versions")
@@ -146,12 +154,13 @@ fn reject_second_test_attribute(function: &AnnotatedFunction, errors: &mut Macro
         return;
     };
 
-    // `#[rstest]` adds a `#[test]` to each case, unless the case has an attribute of that name.
-    let source_text = attribute.path().span().source_text();
-    let is_from_rstest = source_text.is_some_and(|text| text.contains("rstest"));
-    let message = if is_from_rstest {
+    // `#[rstest]` and `#[test_log::test]` above this macro add a `#[test]`. Its span is theirs.
+    let source_text = attribute.path().span().source_text().unwrap_or_default();
+    let message = if source_text.contains("rstest") {
         "`#[rstest]` does not recognise `#[peer_test]`: keep this attribute, and write \
          `#[peer::test]` below it"
+    } else if source_text.contains("test_log") || is_test_log(attribute) {
+        "write `#[test_log::test]` below `#[peer_test]`, without an argument"
     } else {
         "`#[peer_test]` already makes this function a test: remove this attribute"
     };

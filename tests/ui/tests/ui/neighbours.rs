@@ -20,4 +20,12 @@ fn synchronous_with_a_runtime() {}
 #[peer_test(crate = mylib)]
 async fn no_text() {}
 
+#[test_log::test]
+#[peer_test]
+fn below_test_log() {}
+
+#[peer_test]
+#[test_log::test(tokio::test)]
+async fn test_log_with_an_argument() {}
+
 fn main() {}
