@@ -153,6 +153,11 @@ install_browser() {
     command -v chromium >/dev/null || from_debian chromium
 }
 
+# Debian 12 keeps a recent Rust for its browsers. These two packages bring no compiler.
+install_rust_analyzer() {
+    [ -x /usr/bin/rust-analyzer ] || from_debian rust-web-analyzer rust-web-src
+}
+
 # install_postgresql VERSION: tests find it in the cache.
 install_postgresql() {
     [ -x "$cache/peer-postgresql-$1/bin/postgres" ] || from_conda "$cache/peer-postgresql-$1" "postgresql=$1" tzdata
@@ -239,6 +244,7 @@ install_slow_programs() {
     install_browser
     install_runtimes
     install_mariadb
+    install_rust_analyzer
     unpack_debians
 }
 

@@ -12,7 +12,7 @@ use syn::{Expr, Lit, LitStr, Token, parse2};
 
 use crate::arguments::{MacroArgument, MacroArguments};
 use crate::errors::MacroErrors;
-use crate::{each, path, start_option};
+use crate::{each, editor, path, start_option};
 
 /// The maximum number of nodes in an argument. A larger number is assumed to be a typo.
 /// `StartOptions` has no such limit.
@@ -193,7 +193,7 @@ fn entry_field(
         _ => return repeat_field(&name, argument, errors),
     };
 
-    let field = &argument.name;
+    let field = Ident::new(&name, editor::error_span(argument.name.span()));
     Some(quote!(#field: #value,))
 }
 

@@ -143,7 +143,7 @@ fn name_in_example(example: &str) -> &str {
 }
 
 /// Splits at the commas between the arguments. A trailing comma is allowed.
-fn split_at_commas(input: TokenStream, errors: &mut MacroErrors) -> Vec<TokenStream> {
+pub(crate) fn split_at_commas(input: TokenStream, errors: &mut MacroErrors) -> Vec<TokenStream> {
     let tokens: Vec<TokenTree> = input.into_iter().collect();
     let mut pieces = Vec::new();
     let mut rest = &tokens[..];
@@ -165,7 +165,7 @@ fn split_at_commas(input: TokenStream, errors: &mut MacroErrors) -> Vec<TokenStr
 /// Counts the tokens of the first argument. A value may contain commas, as `|node, rank| ..` does,
 /// so the argument ends at the first comma that follows a whole expression. A malformed argument
 /// ends at its first comma.
-fn first_argument_length(tokens: &[TokenTree]) -> usize {
+pub(crate) fn first_argument_length(tokens: &[TokenTree]) -> usize {
     let is_comma =
         |token: &TokenTree| matches!(token, TokenTree::Punct(sign) if sign.as_char() == ',');
     let is_expression =

@@ -7,8 +7,9 @@ use syn::ext::IdentExt as _;
 use syn::parse::{ParseStream, Parser as _};
 use syn::{Expr, Token};
 
+use crate::arguments::first_argument_length;
 use crate::errors::MacroErrors;
-use crate::{path, start_option};
+use crate::{editor, path, start_option};
 
 const USAGE: &str = "`ct_peer!` takes options and a release";
 
@@ -49,7 +50,10 @@ fn options_expression(input: TokenStream, errors: &mut MacroErrors) -> TokenStre
     let default = quote!(#private::StartOptions::new());
 
     if let Some(pairs) = single_group_content(&input, Delimiter::Brace) {
-        let calls = option_calls(pairs, errors);
+        let mut calls = option_calls(pairs.clone(), errors);
+        if editor::is_active() {
+            calls = half_typed_option_calls(pairs);
+        }
         return quote!(#default #calls);
     }
     let is_empty_list =
@@ -132,7 +136,12 @@ fn wrap_in_block(
     expression: &TokenStream,
 ) -> TokenStream {
     let import = path::import_private(crate_path);
-    quote!({ #import #errors #expression })
+    if editor::is_active() {
+        // The errors change with each typed letter, so they must follow the code at the cursor.
+        quote!({ #import (#expression, { #errors }).0 })
+    } else {
+        quote!({ #import #errors #expression })
+    }
 }
 
 /// Whether the input begins with `key:` or `key =`, but not with `name::` or `name ==`.
@@ -215,6 +224,37 @@ fn option_calls(input: TokenStream, errors: &mut MacroErrors) -> TokenStream {
     errors.ok_or_add(calls).unwrap_or_default()
 }
 
+/// Like [`option_calls`], but accepts any input. A key without a colon or with an unfinished value
+/// still becomes a call, in which the editor can complete it.
+fn half_typed_option_calls(input: TokenStream) -> TokenStream {
+    let tokens: Vec<TokenTree> = input.into_iter().collect();
+    let mut rest = &tokens[..];
+    let mut calls = TokenStream::new();
+    while let [first, after_key @ ..] = rest {
+        rest = after_key;
+        let TokenTree::Ident(key) = first else {
+            continue;
+        };
+
+        let mut value = TokenStream::new();
+        if let [sign, after_sign @ ..] = after_key
+            && is_colon_or_equals(sign)
+        {
+            let (value_tokens, after_value) =
+                after_sign.split_at(first_argument_length(after_sign));
+            value.extend(value_tokens.iter().cloned());
+            rest = after_value;
+        }
+
+        let value = syn::parse2(value.clone()).unwrap_or(Expr::Verbatim(value));
+        calls.extend(start_option::method_call(
+            &editor::without_keyword(key),
+            &value,
+        ));
+    }
+    calls
+}
+
 /// Parses one `key: value`.
 fn parse_option(input: ParseStream<'_>) -> syn::Result<(Ident, Expr)> {
     let key = Ident::parse_any(input)?;
@@ -251,6 +291,14 @@ mod tests {
             text.to_string(),
             quote!(.name("x").args(f::<u8, u8>()).connection(Connection::Tcp(0))).to_string()
         );
+    }
+
+    #[test]
+    fn half_typed_pairs_become_calls_too() {
+        let calls =
+            half_typed_option_calls(quote!(pro name: f::<u8, u8>(), in, ready: Ready::, dir:));
+        let expected = quote!(.pro().name(f::<u8, u8>()).in_().ready(Ready::).dir());
+        assert_eq!(calls.to_string(), expected.to_string());
     }
 
     #[test]

@@ -13,7 +13,7 @@ use syn::{
 };
 
 use crate::errors::MacroErrors;
-use crate::path;
+use crate::{editor, path};
 
 /// A function that one of this crate's attributes is applied to, including its other attributes.
 pub(crate) struct AnnotatedFunction {
@@ -121,7 +121,7 @@ impl AnnotatedFunction {
     /// function.
     pub(crate) fn callee(&self) -> Ident {
         let mut name = self.signature.ident.clone();
-        name.set_span(name.span().resolved_at(Span::call_site()));
+        name.set_span(editor::error_span(name.span()).resolved_at(Span::call_site()));
         name
     }
 
@@ -310,8 +310,8 @@ impl EndSpans {
         let last = spans.last().unwrap_or(first);
 
         Self {
-            first: first.resolved_at(Span::call_site()),
-            last: last.resolved_at(Span::call_site()),
+            first: editor::error_span(first).resolved_at(Span::call_site()),
+            last: editor::error_span(last).resolved_at(Span::call_site()),
         }
     }
 }

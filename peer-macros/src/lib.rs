@@ -11,6 +11,7 @@ mod arguments;
 mod attributes;
 mod ct_peer;
 mod each;
+mod editor;
 mod errors;
 mod function;
 mod hook;
@@ -28,67 +29,97 @@ use crate::hook::Moment;
 #[doc = include_str!("docs/remote.md")]
 #[proc_macro_attribute]
 pub fn remote(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    remote::expand("peer", arguments.into(), item.into()).into()
+    let expansion = remote::expand("peer", arguments.clone().into(), item.into());
+    let page = include_str!("docs/remote.md");
+    editor::with_argument_hints(page, arguments.into(), expansion).into()
 }
 
 #[doc = include_str!("docs/node_remote.md")]
 #[proc_macro_attribute]
 pub fn node_remote(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    remote::expand("peer-node", arguments.into(), item.into()).into()
+    let expansion = remote::expand("peer-node", arguments.clone().into(), item.into());
+    let page = include_str!("docs/node_remote.md");
+    editor::with_argument_hints(page, arguments.into(), expansion).into()
 }
 
 #[doc = include_str!("docs/peer_test.md")]
 #[proc_macro_attribute]
 pub fn peer_test(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    peer_test::expand(arguments.into(), item.into()).into()
+    let expansion = peer_test::expand(arguments.clone().into(), item.into());
+    let page = include_str!("docs/peer_test.md");
+    editor::with_argument_hints(page, arguments.into(), expansion).into()
 }
 
 #[doc = include_str!("docs/peer_group.md")]
 #[proc_macro_attribute]
 pub fn peer_group(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    peer_group::expand(arguments.into(), item.into()).into()
+    let expansion = peer_group::expand(arguments.clone().into(), item.into());
+    let page = include_str!("docs/peer_group.md");
+    editor::with_argument_hints(page, arguments.into(), expansion).into()
 }
 
 #[doc = include_str!("docs/shared.md")]
 #[proc_macro_attribute]
 pub fn shared(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    shared::expand(arguments.into(), item.into()).into()
+    let expansion = shared::expand(arguments.clone().into(), item.into());
+    let page = include_str!("docs/shared.md");
+    editor::with_argument_hints(page, arguments.into(), expansion).into()
 }
 
 #[doc = include_str!("docs/init_per_group.md")]
 #[proc_macro_attribute]
 pub fn init_per_group(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand(Moment::InitPerGroup, arguments.into(), item.into()).into()
+    let expansion = hook::expand(Moment::InitPerGroup, arguments.clone().into(), item.into());
+    let page = include_str!("docs/init_per_group.md");
+    editor::with_argument_hints(page, arguments.into(), expansion).into()
 }
 
 #[doc = include_str!("docs/end_per_group.md")]
 #[proc_macro_attribute]
 pub fn end_per_group(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand(Moment::EndPerGroup, arguments.into(), item.into()).into()
+    let expansion = hook::expand(Moment::EndPerGroup, arguments.clone().into(), item.into());
+    let page = include_str!("docs/end_per_group.md");
+    editor::with_argument_hints(page, arguments.into(), expansion).into()
 }
 
 #[doc = include_str!("docs/init_per_testcase.md")]
 #[proc_macro_attribute]
 pub fn init_per_testcase(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand(Moment::InitPerTestcase, arguments.into(), item.into()).into()
+    let expansion = hook::expand(
+        Moment::InitPerTestcase,
+        arguments.clone().into(),
+        item.into(),
+    );
+    let page = include_str!("docs/init_per_testcase.md");
+    editor::with_argument_hints(page, arguments.into(), expansion).into()
 }
 
 #[doc = include_str!("docs/end_per_testcase.md")]
 #[proc_macro_attribute]
 pub fn end_per_testcase(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand(Moment::EndPerTestcase, arguments.into(), item.into()).into()
+    let expansion = hook::expand(
+        Moment::EndPerTestcase,
+        arguments.clone().into(),
+        item.into(),
+    );
+    let page = include_str!("docs/end_per_testcase.md");
+    editor::with_argument_hints(page, arguments.into(), expansion).into()
 }
 
 #[doc = include_str!("docs/init_per_suite.md")]
 #[proc_macro_attribute]
 pub fn init_per_suite(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand(Moment::InitPerSuite, arguments.into(), item.into()).into()
+    let expansion = hook::expand(Moment::InitPerSuite, arguments.clone().into(), item.into());
+    let page = include_str!("docs/init_per_suite.md");
+    editor::with_argument_hints(page, arguments.into(), expansion).into()
 }
 
 #[doc = include_str!("docs/end_per_suite.md")]
 #[proc_macro_attribute]
 pub fn end_per_suite(arguments: TokenStream, item: TokenStream) -> TokenStream {
-    hook::expand(Moment::EndPerSuite, arguments.into(), item.into()).into()
+    let expansion = hook::expand(Moment::EndPerSuite, arguments.clone().into(), item.into());
+    let page = include_str!("docs/end_per_suite.md");
+    editor::with_argument_hints(page, arguments.into(), expansion).into()
 }
 
 /// Expands `peer::ct_peer!`. That wrapper macro passes `$crate` before the user's input.
@@ -109,7 +140,10 @@ pub fn __ct_peer_name(input: TokenStream) -> TokenStream {
 #[doc(hidden)]
 #[proc_macro]
 pub fn __suite(arguments: TokenStream) -> TokenStream {
-    peer_group::expand_suite(arguments.into()).into()
+    let expansion = peer_group::expand_suite(arguments.clone().into());
+    let (_, arguments) = path::split_crate_path(arguments.into());
+    let page = include_str!("docs/main_arguments.md");
+    editor::with_argument_hints(page, arguments, expansion).into()
 }
 
 /// Replaces `#[remote]` on a target without nodes, where no test calls the function. It only silences the

@@ -6,6 +6,7 @@ use quote::{quote, quote_spanned};
 use syn::{LitStr, Path};
 
 use crate::arguments::MacroArguments;
+use crate::editor;
 use crate::errors::MacroErrors;
 
 /// An example of the `crate` argument. It gives the path of the `peer` crate in a package that does
@@ -112,6 +113,7 @@ fn dependency_name<'a>(command_line: &'a [String], library: &str) -> Option<&'a 
 /// Generates the `SourceLocation` of `span`. The generated `line!` and `column!` calls are given
 /// that span, so they report its position.
 pub(crate) fn source_location(span: Span) -> TokenStream {
+    let span = editor::error_span(span);
     let private = private_alias_at(span);
     // All items from one call of a user's macro have the same `line!` and `column!`. Their
     // positions inside that macro's definition put them in order.

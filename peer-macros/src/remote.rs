@@ -9,7 +9,7 @@ use syn::spanned::Spanned;
 use crate::arguments::MacroArguments;
 use crate::errors::MacroErrors;
 use crate::function::AnnotatedFunction;
-use crate::path;
+use crate::{editor, path};
 
 /// The maximum number of arguments: the length of the longest tuple for which both serde and std
 /// implement their traits.
@@ -234,16 +234,18 @@ fn signature_text(function: &AnnotatedFunction) -> String {
 fn assertions(function: &AnnotatedFunction) -> TokenStream {
     let arguments = function.parameters().map(|parameter| {
         let ty = &parameter.ty;
-        let private = path::private_alias_at(ty.span());
-        quote_spanned!(ty.span()=> #private::assert_sendable::<#ty>();)
+        let span = editor::error_span(ty.span());
+        let private = path::private_alias_at(span);
+        quote_spanned!(span=> #private::assert_sendable::<#ty>();)
     });
     // Stable Rust does not accept `!` as a type argument.
     let return_type = function
         .return_type()
         .filter(|ty| !matches!(ty, syn::Type::Never(_)));
     let result = return_type.map(|ty| {
-        let private = path::private_alias_at(ty.span());
-        quote_spanned!(ty.span()=> #private::assert_returnable::<#ty, _>();)
+        let span = editor::error_span(ty.span());
+        let private = path::private_alias_at(span);
+        quote_spanned!(span=> #private::assert_returnable::<#ty, _>();)
     });
 
     quote!(const _: fn() = || { #(#arguments)* #result };)
@@ -253,7 +255,9 @@ fn assertions(function: &AnnotatedFunction) -> TokenStream {
 fn tuple_of_arguments(function: &AnnotatedFunction) -> TokenStream {
     let arguments = function.parameters().map(|parameter| &parameter.ty);
     let mut tuple = Group::new(Delimiter::Parenthesis, quote!(#(#arguments,)*));
-    tuple.set_span(function.signature.paren_token.span.join());
+    tuple.set_span(editor::error_span(
+        function.signature.paren_token.span.join(),
+    ));
     tuple.into_token_stream()
 }
 
@@ -264,7 +268,7 @@ fn function_type_placeholder(function: &AnnotatedFunction) -> TokenStream {
     let span = function
         .return_type()
         .map_or(function.callee().span(), Spanned::span);
-    quote_spanned!(span=> _)
+    quote_spanned!(editor::error_span(span)=> _)
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use quote::{quote, quote_spanned};
 use syn::{Expr, ExprClosure, Lit, Stmt};
 
 use crate::errors::MacroErrors;
-use crate::path;
+use crate::{editor, path};
 
 /// Generates `.key(value)`. The compiler reports an unknown key as a missing method.
 pub(crate) fn method_call(key: &Ident, value: &Expr) -> TokenStream {
@@ -19,7 +19,7 @@ pub(crate) fn method_call(key: &Ident, value: &Expr) -> TokenStream {
         Expr::Lit(literal) => enum_variant(key, &literal.lit).unwrap_or_else(|| quote!(#value)),
         _ => quote!(#value),
     };
-    quote_spanned!(key.span()=> .#key(#value))
+    quote_spanned!(editor::error_span(key.span())=> .#key(#value))
 }
 
 /// Generates a statement that sets an option for one node. The statement applies the user's closure
