@@ -10,6 +10,7 @@
 
 use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
+use std::panic::Location;
 use std::path::Path;
 
 use peer_base::text::own_name;
@@ -26,6 +27,7 @@ mod begin_notice;
 mod boot;
 mod call;
 mod cancellation;
+pub mod changed_values;
 mod closure;
 #[cfg_attr(not(erlang), path = "node/erlang/none.rs")]
 pub mod erlang;
@@ -70,6 +72,7 @@ pub fn send_internal_to_origin(mailbox: &str, payload: Vec<u8>) {
         type_name: String::new(),
         encoding: Encoding::Postcard,
         payload,
+        sent_at: None,
     };
     node.send_mailbox_message(&message, Backpressure::Ignore);
 }
@@ -287,6 +290,7 @@ impl Origin {
 
     /// Sends `message` to a mailbox in the origin. The mailbox belongs to the scope that owns this
     /// node. If the message is lost, the test gets a warning of the kind `lost`.
+    #[track_caller]
     pub fn send<M: Serialize>(&self, to: impl Into<Recipient>, message: M) {
         let Some(node) = runtime::get() else { return };
 
@@ -301,9 +305,10 @@ impl Origin {
             Encoding::for_message(reader_build, origin_build)
         };
 
-        match route::encode(target, encoding, &message) {
+        let sent_at = Location::caller().to_string();
+        match route::encode(target, encoding, &message, &sent_at) {
             Ok(message) => node.send_mailbox_message(&message, Backpressure::Wait),
-            Err(problem) => node.report_lost(&problem.to_string()),
+            Err(problem) => route::report_if_undelivered(Err(problem), Some(&sent_at)),
         }
     }
 }

@@ -9,6 +9,7 @@ pub(crate) mod begin;
 pub(crate) mod call;
 pub(crate) mod call_all;
 pub(crate) mod callee;
+pub(crate) mod changed_values;
 pub(crate) mod connection;
 mod destructor;
 mod discard;

@@ -7,9 +7,10 @@ use std::ffi::OsString;
 use std::sync::Arc;
 
 use peer_node::api::barrier::BarrierGate;
-use peer_node::api::mailbox::{DeliveryProblem, MailboxMessage, Mailboxes};
+use peer_node::api::mailbox::{DeliveryProblem, MailboxMessage, Mailboxes, UnopenedMailbox};
 use peer_node::diag::error::Error;
 use peer_node::node::extension::{CapturedStack, PEER_EXTENSIONS, ProcessExtension};
+use peer_node::protocol::wire::change_report::ChangeReport;
 
 use crate::faults::provider as faults;
 use crate::os::process_tree;
@@ -103,8 +104,16 @@ impl ProcessExtension for RuntimeExtension {
         scope::report_crashes_before_halt();
     }
 
-    fn report_undelivered(&self, problem: &DeliveryProblem) {
-        scope::report_undelivered(problem);
+    fn report_undelivered(&self, problem: &DeliveryProblem, sent_at: Option<&str>) {
+        scope::report_undelivered(problem, sent_at);
+    }
+
+    fn report_changed_value(&self, report: ChangeReport) {
+        scope::report_changed_value(report);
+    }
+
+    fn report_unopened_mailbox(&self, awaited: &str, unopened: UnopenedMailbox) {
+        scope::report_unopened_mailbox(awaited, unopened);
     }
 
     /// Unlike the standard library, this reads only the debug information that the captured frames

@@ -52,7 +52,10 @@ pub use current::{
     Entered, TestThreadHooks, allow, at_end, at_result, entered_scope, existing_scope, free_port,
     priv_dir, require_open, root, scope, start, start_link, test_name, warn,
 };
-pub(crate) use current::{barrier_gate, mailboxes, report_undelivered, set_thread_hooks};
+pub(crate) use current::{
+    barrier_gate, mailboxes, report_changed_value, report_undelivered, report_unopened_mailbox,
+    set_thread_hooks,
+};
 pub use end::cleanups::CleanupVerdict;
 pub use end::conclusion::{ScopeConclusion, ScopeEndReason};
 pub use end::guards::{GuardDropContext, PreDropSnapshot, set_before_drop_hook};

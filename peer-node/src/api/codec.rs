@@ -11,7 +11,7 @@ use postcard::{DecodeError, DeserializerError, SerializerError, UnexpectedEnd};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::api::value::{self, ValueError};
+use crate::api::value::{self, Decoded, ValueError};
 use crate::term;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -92,11 +92,11 @@ impl Encoding {
     }
 
     /// Decodes `bytes`, which must hold one value and nothing else.
-    pub fn decode<T: DeserializeOwned>(self, bytes: &[u8]) -> Result<T, CodecError> {
+    pub fn decode<T: DeserializeOwned>(self, bytes: &[u8]) -> Result<Decoded<T>, CodecError> {
         match self {
-            Self::Postcard => from_postcard(bytes),
-            Self::MessagePack => from_message_pack(bytes),
-            Self::Term => from_term(bytes),
+            Self::Postcard => from_postcard(bytes).map(Decoded::unchanged),
+            Self::MessagePack => decode_message_pack(bytes),
+            Self::Term => from_term(bytes).map(Decoded::unchanged),
             Self::Value => Ok(value::decode_by_name(bytes)?),
             Self::TypedValue => Ok(value::decode_same_type(bytes)?),
         }
@@ -155,6 +155,14 @@ pub(crate) fn take_postcard<'a, T: Deserialize<'a>>(
 pub fn from_message_pack<T: DeserializeOwned>(mut bytes: &[u8]) -> Result<T, CodecError> {
     let value = T::deserialize(&mut rmp_serde::Deserializer::new(&mut bytes))?;
     reject_extra_bytes(value, bytes)
+}
+
+/// Like [`from_message_pack`], but also finds what `T` drops.
+pub fn decode_message_pack<T: DeserializeOwned>(bytes: &[u8]) -> Result<Decoded<T>, CodecError> {
+    Ok(Decoded {
+        value: from_message_pack(bytes)?,
+        change: value::message_pack::change_on_reading::<T>(bytes),
+    })
 }
 
 pub fn from_term<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {

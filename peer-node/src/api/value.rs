@@ -19,21 +19,40 @@
 //!
 //! Such a way is a *presentation*. A result is *ambiguous* if the reader has seen a sign that
 //! another presentation could give another value.
+//!
+//! # Changes
+//! A type can accept a value without keeping all of it. So each decoder also returns the most
+//! serious [`ValueChange`] that it has found, and its caller reports that. A value that was written
+//! as the same type is encoded again and compared, in `difference`. Otherwise, the reader's
+//! `sightings` show what a struct or an enum has dropped, and a `probe` shows it for the types that
+//! serde reads through a buffer.
+
+use std::any::type_name;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+mod change;
+mod difference;
 mod error;
 mod fingerprint;
 mod inspect;
+pub mod message_pack;
+mod outline;
+mod probe;
 mod reader;
+mod sightings;
+mod spelling;
 mod token;
 mod writer;
 
+pub use change::{ChangeKind, ValueChange};
+use difference::{Difference, differences};
 pub use error::ValueError;
-use fingerprint::fingerprint;
+use fingerprint::{Order, fingerprint};
 pub use inspect::{describe, is_err, is_negative};
 use reader::{Ambiguities, Presentation, ValueReader};
+use sightings::Sightings;
 pub use token::MAX_DEPTH;
 use writer::ValueWriter;
 
@@ -44,6 +63,40 @@ const FALLBACK_PRESENTATIONS: [Presentation; 4] = [
     Presentation::UsualWithoutSome,
     Presentation::JsonWithoutSome,
 ];
+
+/// The checks that cost every value of a correct type another pass are left out above this size.
+const MAX_CHECKED_BYTES: usize = 32 << 10;
+
+/// A value, and how it differs from the one that was sent.
+#[derive(Debug)]
+pub struct Decoded<T> {
+    pub value: T,
+    pub change: Option<ValueChange>,
+}
+
+impl<T> Decoded<T> {
+    pub fn unchanged(value: T) -> Self {
+        Self {
+            value,
+            change: None,
+        }
+    }
+
+    /// Accepts that `T` reads only a subset of the fields.
+    pub fn allow_surplus(mut self) -> Self {
+        self.change.take_if(|change| change.is_surplus());
+        self
+    }
+}
+
+/// The type with which a value was encoded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WrittenAs {
+    /// The type that decodes it.
+    SameType,
+    /// Any type with the same names, such as that of another build.
+    AnyType,
+}
 
 /// Appends `value` to `out`. An error leaves `out` unchanged.
 pub fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), ValueError> {
@@ -61,14 +114,28 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, ValueError> {
     Ok(out)
 }
 
+/// Like [`decode_and_compare`], for one of this library's own types, which keep all their fields.
+pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueError> {
+    decode_and_compare(bytes, WrittenAs::SameType).map(|decoded| decoded.value)
+}
+
 /// Decodes a value. If the usual presentation fails or is ambiguous, this function prefers the
 /// presentation whose result encodes to `bytes` again.
-pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueError> {
+pub fn decode_and_compare<T: Serialize + DeserializeOwned>(
+    bytes: &[u8],
+    written_as: WrittenAs,
+) -> Result<Decoded<T>, ValueError> {
     // The result in case no presentation encodes to `bytes` again.
-    let mut fallback = match read(bytes, Presentation::Usual) {
-        Ok(decoded) if decoded.ambiguities == Ambiguities::NONE => return Ok(decoded.value),
-        Ok(decoded) if encodes_to(&decoded.value, bytes) => return Ok(decoded.value),
-        uncertain => uncertain.map(|decoded| decoded.value),
+    let mut fallback = match read::<T>(bytes, Presentation::Usual) {
+        Ok(reading) if reading.ambiguities == Ambiguities::NONE => {
+            let mut change = None;
+            if written_as == WrittenAs::SameType && reading.sightings.has_left_out_field {
+                change = find_wrong_default(&reading.value, bytes);
+            }
+            return Ok(reading.with_change(change));
+        }
+        Ok(reading) if reading.encodes_to(bytes) => return Ok(reading.with_change(None)),
+        uncertain => uncertain,
     };
 
     // Matching by position can put a value into the wrong field, so it is the last resort.
@@ -76,11 +143,11 @@ pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueE
         .into_iter()
         .chain([Presentation::ByPosition]);
     for presentation in presentations {
-        let Ok(decoded) = read(bytes, presentation) else {
+        let Ok(reading) = read::<T>(bytes, presentation) else {
             continue;
         };
-        if encodes_to(&decoded.value, bytes) {
-            return Ok(decoded.value);
+        if reading.encodes_to(bytes) {
+            return Ok(reading.with_change(None));
         }
 
         // A type may change its value on purpose, as with `skip_deserializing`. Then no result
@@ -89,43 +156,91 @@ pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueE
         let keeps_names_and_options =
             matches!(presentation, Presentation::Json | Presentation::Exact);
         if keeps_names_and_options && fallback.is_err() {
-            fallback = Ok(decoded.value);
+            fallback = Ok(reading);
         }
     }
-    fallback
+
+    let reading = fallback?;
+    let change = match (written_as, encode(&reading.value)) {
+        (WrittenAs::SameType, Ok(arrived)) => {
+            explain_difference(bytes, &arrived, &reading.sightings)
+        }
+        _ => reading.change(bytes),
+    };
+    Ok(reading.with_change(change))
 }
 
 /// Decodes a type without `Serialize`, from a value that may have been written as another type with
 /// the same names.
-pub fn decode_by_name<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueError> {
-    read_by_name(bytes).map(|decoded| decoded.value)
+pub fn decode_by_name<T: DeserializeOwned>(bytes: &[u8]) -> Result<Decoded<T>, ValueError> {
+    Ok(read_by_name(bytes)?.into_decoded(bytes))
 }
 
 /// Decodes a type without `Serialize`, from a value that was written as that same type.
-pub fn decode_same_type<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueError> {
+pub fn decode_same_type<T: DeserializeOwned>(bytes: &[u8]) -> Result<Decoded<T>, ValueError> {
     let by_name = match read_by_name(bytes) {
-        Ok(decoded) if !decoded.ambiguities.has_unknown_name => return Ok(decoded.value),
-        by_name => by_name.map(|decoded| decoded.value),
+        Ok(reading) if !reading.ambiguities.has_unknown_name => {
+            return Ok(reading.into_decoded(bytes));
+        }
+        by_name => by_name,
     };
 
     // The type may read other names than it writes, as with `rename(serialize = ..)`. So match its
     // fields by position, unless the reader sees a sign that the positions differ, too.
-    match read(bytes, Presentation::ByPosition) {
-        Ok(decoded) if !decoded.ambiguities.may_be_shifted => Ok(decoded.value),
-        _ => by_name,
+    let reading = match read(bytes, Presentation::ByPosition) {
+        Ok(reading) if !reading.ambiguities.may_be_shifted => reading,
+        _ => by_name?,
+    };
+    Ok(reading.into_decoded(bytes))
+}
+
+/// The result of one presentation.
+struct Reading<T> {
+    value: T,
+    presentation: Presentation,
+    ambiguities: Ambiguities,
+    sightings: Sightings,
+}
+
+impl<T: DeserializeOwned> Reading<T> {
+    fn with_change(self, change: Option<ValueChange>) -> Decoded<T> {
+        let value = self.value;
+        Decoded { value, change }
+    }
+
+    fn into_decoded(self, bytes: &[u8]) -> Decoded<T> {
+        let change = self.change(bytes);
+        self.with_change(change)
+    }
+
+    /// Finds what the type has dropped or guessed, without encoding the value again.
+    fn change(&self, bytes: &[u8]) -> Option<ValueChange> {
+        let ignored = self.sightings.ignored_fields(bytes);
+        let seen = self.sightings.change(bytes, &ignored);
+        if !self.ambiguities.has_untyped_read {
+            return seen;
+        }
+
+        let names: Vec<_> = ignored.iter().map(|field| field.name).collect();
+        let accepts = |probe: &[u8]| read::<T>(probe, self.presentation).is_ok();
+        let probed = probe::find_dropped_field(bytes, &names, type_name::<T>(), &accepts);
+        seen.into_iter()
+            .chain(probed)
+            .min_by_key(|change| change.kind.rank())
     }
 }
 
-struct DecodedValue<T> {
-    value: T,
-    ambiguities: Ambiguities,
+impl<T: Serialize> Reading<T> {
+    fn encodes_to(&self, bytes: &[u8]) -> bool {
+        encode(&self.value).is_ok_and(|encoded| is_same_value(&encoded, bytes, self.presentation))
+    }
 }
 
 /// Tries the presentations that match fields and variants by name. Returns the first success, or
 /// else the first error.
-fn read_by_name<T: DeserializeOwned>(bytes: &[u8]) -> Result<DecodedValue<T>, ValueError> {
+fn read_by_name<T: DeserializeOwned>(bytes: &[u8]) -> Result<Reading<T>, ValueError> {
     let first_error = match read(bytes, Presentation::Usual) {
-        Ok(decoded) => return Ok(decoded),
+        Ok(reading) => return Ok(reading),
         Err(error) => error,
     };
 
@@ -139,7 +254,7 @@ fn read_by_name<T: DeserializeOwned>(bytes: &[u8]) -> Result<DecodedValue<T>, Va
 fn read<T: DeserializeOwned>(
     bytes: &[u8],
     presentation: Presentation,
-) -> Result<DecodedValue<T>, ValueError> {
+) -> Result<Reading<T>, ValueError> {
     let mut reader = ValueReader::new(bytes, presentation);
     loop {
         let result = T::deserialize(&mut reader);
@@ -151,26 +266,72 @@ fn read<T: DeserializeOwned>(
         }
 
         let value = result?;
-        let ambiguities = reader.finish()?;
-        return Ok(DecodedValue { value, ambiguities });
+        let (ambiguities, sightings) = reader.finish()?;
+        return Ok(Reading {
+            value,
+            presentation,
+            ambiguities,
+            sightings,
+        });
     }
 }
 
-/// Whether `value` encodes to `bytes`, apart from the order within collections. An exact comparison
-/// would fail for two equal `HashMap`s, which write their entries in different orders.
-fn encodes_to<T: Serialize>(value: &T, bytes: &[u8]) -> bool {
-    let Ok(encoded) = encode(value) else {
-        return false;
-    };
-    if encoded == bytes {
+/// Whether the result of `presentation`, encoded as `arrived`, is the value that was `sent`. The
+/// bytes can differ, because two equal `HashMap`s write their entries in different orders.
+fn is_same_value(arrived: &[u8], sent: &[u8], presentation: Presentation) -> bool {
+    if arrived == sent {
         return true;
     }
-    if encoded.len() != bytes.len() {
+    if arrived.len() != sent.len() {
         return false;
     }
 
-    match (fingerprint(&encoded), fingerprint(bytes)) {
-        (Ok(of_value), Ok(of_bytes)) => of_value == of_bytes,
+    let match_in = |order| match (fingerprint(arrived, order), fingerprint(sent, order)) {
+        (Ok(of_arrived), Ok(of_sent)) => of_arrived == of_sent,
         _ => false,
+    };
+    if presentation != Presentation::ByPosition {
+        return match_in(Order::None);
     }
+    // Fields that were written in another order have exchanged their values. That is harmless only
+    // if those are exactly equal.
+    match_in(Order::OfFields) || match_in(Order::OfItems)
+}
+
+/// Finds a field that `skip_serializing_if` has left out, and whose default is another value.
+fn find_wrong_default<T: Serialize>(value: &T, sent: &[u8]) -> Option<ValueChange> {
+    if sent.len() > MAX_CHECKED_BYTES {
+        return None;
+    }
+
+    // Such a field is no longer left out, so the encoding grows.
+    let arrived = encode(value).ok()?;
+    if arrived.len() <= sent.len() {
+        return None;
+    }
+    let found = differences(sent, &arrived);
+    let difference = found.iter().find(|difference| difference.was_left_out)?;
+    Some(change_at(difference, ChangeKind::Altered))
+}
+
+/// Names the place at which a value of the same type has changed. A field that its struct is not
+/// meant to read, as with `skip_deserializing`, comes last.
+fn explain_difference(sent: &[u8], arrived: &[u8], sightings: &Sightings) -> Option<ValueChange> {
+    let ignored = sightings.ignored_fields(sent);
+    let is_surplus = |difference: &Difference<'_>| {
+        ignored.iter().any(|field| {
+            field.kind == Some(ChangeKind::Surplus) && difference.names.contains(&field.name)
+        })
+    };
+
+    let found = differences(sent, arrived);
+    match found.iter().find(|difference| !is_surplus(difference)) {
+        Some(difference) => Some(change_at(difference, ChangeKind::Altered)),
+        None => Some(change_at(found.first()?, ChangeKind::Surplus)),
+    }
+}
+
+fn change_at(difference: &Difference<'_>, kind: ChangeKind) -> ValueChange {
+    let path = difference.names.join(".");
+    ValueChange { path, kind }
 }

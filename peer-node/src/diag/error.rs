@@ -28,8 +28,9 @@ pub use kind::ErrorKind;
 ///
 /// The error text names the operation and the node. It says what happened and, if known, what to do
 /// about it. The text ends with the node's last output, with colours removed and other control
-/// characters escaped. [`kind`](Self::kind) tells the errors apart, and other methods ask for OTP's
-/// `timeout`, `undef`, `badarg`, `noconnection`, `noproc` and `boot_failed`.
+/// characters escaped. [`kind`](Self::kind) tells the errors apart. The frequent questions also
+/// have a method, such as [`is_timeout`](Self::is_timeout), [`is_panic`](Self::is_panic) and
+/// [`is_noconnection`](Self::is_noconnection).
 ///
 /// The text has `***` in place of passwords and the other secrets that `peer::secrets` describes.
 ///
@@ -481,17 +482,23 @@ impl Error {
 
     /// Whether a start option was invalid; the text names the option and the value. Also true if an
     /// operation needs an option that the peer was started without.
+    ///
+    /// **Superseded by [`kind`](Self::kind).** It is true exactly for [`ErrorKind::BadOption`].
     pub fn is_bad_option(&self) -> bool {
         self.watched_details().kind == DetailedKind::BadOption
     }
 
     /// Whether the requested name is already in use by another node.
+    ///
+    /// **Superseded by [`kind`](Self::kind).** It is true exactly for [`ErrorKind::NameInUse`].
     pub fn is_name_in_use(&self) -> bool {
         self.watched_details().kind == DetailedKind::NameInUse
     }
 
     /// Whether the OTP release that `StartOptions::release` requests is not installed. Common
     /// Test's `not_available`.
+    ///
+    /// **Superseded by [`kind`](Self::kind).** It is true exactly for [`ErrorKind::NotAvailable`].
     #[doc(alias = "not_available")]
     pub fn is_not_available(&self) -> bool {
         matches!(self.watched_details().kind, DetailedKind::NotAvailable)
@@ -512,6 +519,8 @@ impl Error {
 
     /// Whether the peer had already been stopped, or had ended.
     /// [`is_noconnection`](Self::is_noconnection) is then true, too. OTP's `noproc`.
+    ///
+    /// **Superseded by [`kind`](Self::kind).** It is true exactly for [`ErrorKind::NoProc`].
     #[doc(alias = "noproc")]
     pub fn is_noproc(&self) -> bool {
         matches!(self.watched_refusal(), DetailedKind::NoProcess(_))
@@ -553,16 +562,22 @@ impl Error {
     }
 
     /// Whether a message exceeded the limit of the connection, `StartOptions::frame_limit`.
+    ///
+    /// **Superseded by [`kind`](Self::kind).** It is true exactly for [`ErrorKind::TooLarge`].
     pub fn is_too_large(&self) -> bool {
         *self.watched_refusal() == DetailedKind::TooLarge
     }
 
     /// Whether a value could not be encoded or decoded: an argument, a result or a message.
+    ///
+    /// **Superseded by [`kind`](Self::kind).** It is true exactly for [`ErrorKind::Codec`].
     pub fn is_codec(&self) -> bool {
         *self.watched_refusal() == DetailedKind::Codec
     }
 
     /// Whether the thread had no scope, or its scope had ended.
+    ///
+    /// **Superseded by [`kind`](Self::kind).** It is true exactly for [`ErrorKind::NoScope`].
     pub fn is_noscope(&self) -> bool {
         self.watched_details().kind == DetailedKind::NoScope
     }
@@ -570,6 +585,8 @@ impl Error {
     /// Whether a barrier failed: a participant went down ([`down_reason`](Self::down_reason)), the
     /// wait timed out ([`is_timeout`](Self::is_timeout)), the scope ended, or the participants
     /// disagreed.
+    ///
+    /// **Superseded by [`kind`](Self::kind).** It is true exactly for [`ErrorKind::Barrier`].
     pub fn is_barrier(&self) -> bool {
         matches!(self.watched_details().kind, DetailedKind::Barrier(_))
     }

@@ -14,9 +14,9 @@ use peer_base::util::timeouts::{Deadline, THREAD_STOP_TIMEOUT};
 
 use super::async_call::{self, AsyncCall};
 use super::begin_notice::BeginNotice;
-use super::reply::{self, CallOutcome};
+use super::reply::{self, CallOutcome, Caller};
 use super::runtime::NodeRuntime;
-use super::{async_runtime, cancellation, closure};
+use super::{async_runtime, cancellation, changed_values, closure};
 use crate::api::codec::{self, Encoding};
 use crate::diag::panic;
 use crate::protocol::link::blocking::QueueLevel;
@@ -27,35 +27,37 @@ use crate::protocol::wire::message::{CallRefusal, FunctionRef, NO_PAYLOAD, ToOri
 /// at once, instead of batching it with the next reply.
 pub(super) fn run(
     node: &'static NodeRuntime,
-    seq: Option<u64>,
+    caller: &Caller,
     function: &FunctionRef<'_>,
     encoding: Encoding,
     arguments: &[u8],
 ) -> QueueLevel {
     if node.has_erlang_origin() {
-        return super::erlang::run(node, seq, function, arguments);
+        return super::erlang::run(node, caller.seq(), function, arguments);
     }
 
-    let outcome = invoke(node, seq, function, encoding, arguments);
-    reply::queue(node, seq, function, outcome)
+    let outcome = invoke(node, caller, function, encoding, arguments);
+    reply::queue(node, caller, function, outcome)
 }
 
 /// Looks `function` up. Runs it on this thread if it is synchronous, and spawns it otherwise.
 fn invoke(
     node: &'static NodeRuntime,
-    seq: Option<u64>,
+    caller: &Caller,
     function: &FunctionRef<'_>,
     encoding: Encoding,
     arguments: &[u8],
 ) -> Result<CallOutcome, RefusedCall> {
-    let notice = BeginNotice::take(node, seq);
+    let notice = BeginNotice::take(node, caller.seq());
     check_same_build(node, function)?;
     let definition = registry::find(function)?;
 
     let request = EncodedCall {
         encoding,
         arguments,
-        out: reply::begin(seq),
+        out: reply::begin(caller.seq()),
+        function,
+        report_change: changed_values::report_in_arguments,
     };
 
     // The handler of an async function only decodes the arguments, but that can panic, too.
@@ -73,7 +75,7 @@ fn invoke(
                 if let Some(notice) = notice {
                     future = Box::pin(notice.run(future));
                 }
-                start(node, seq, function.to_string(), future)
+                start(node, caller.clone(), function.to_string(), future)
             }
             Ok(Err(refused)) => Err(explain_refusal(refused, function, definition.signature)),
             Err(payload) => Ok(CallOutcome::Panic(panic::from_payload(payload))),
@@ -98,7 +100,7 @@ fn check_same_build(node: &NodeRuntime, function: &FunctionRef<'_>) -> Result<()
 /// Runs an async function on the node's runtime.
 fn start(
     node: &'static NodeRuntime,
-    seq: Option<u64>,
+    caller: Caller,
     name: String,
     future: BoxedCallFuture,
 ) -> Result<CallOutcome, RefusedCall> {
@@ -117,7 +119,7 @@ fn start(
     runtime.spawn(async move {
         let result_or_panic = std::future::poll_fn(|cx| call.poll(cx)).await;
         let outcome = CallOutcome::of_async(result_or_panic);
-        reply::queue(node, seq, &call.name(), outcome);
+        reply::queue(node, &caller, &call.name(), outcome);
         node.out.flush();
     });
     Ok(CallOutcome::Spawned)

@@ -18,13 +18,13 @@ use peer_base::util::timeouts::Deadline;
 use super::async_call::{AsyncCall, CallProbe, ClosureFuture, ResultOrPanic, RunningCalls};
 use super::begin_notice::{self, BeginNotice};
 use super::local_threads::{self, ThreadLease};
-use super::reply::{self, CallOutcome};
+use super::reply::{self, CallOutcome, Caller};
 use super::runtime::NodeRuntime;
-use super::{cancellation, extension, objects};
+use super::{cancellation, changed_values, extension, objects};
 use crate::diag::panic;
 use crate::protocol::link::blocking::QueueLevel;
 use crate::protocol::registry::{CallResult, RefusedCall};
-use crate::protocol::wire::closure::{ClosureCode, ClosureRequest, ObjectCode};
+use crate::protocol::wire::closure::{ClosureArguments, ClosureCode, ClosureRequest, ObjectCode};
 use crate::protocol::wire::message::{CallRefusal, NO_PAYLOAD, ToOrigin};
 
 /// How long a report waits for the local threads. A task of `spawn_local` may be blocking one.
@@ -41,26 +41,26 @@ pub(super) struct ClosureCall<'a> {
     pub(super) arguments: &'a [u8],
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(super) struct ReplyTarget {
     pub(super) node: &'static NodeRuntime,
     pub(super) seq: u64,
-    pub(super) is_cast: bool,
+    pub(super) caller: Caller,
 }
 
 impl ReplyTarget {
     /// The number of the call, or `None` for a cast, whose result is not sent.
-    fn call_seq(self) -> Option<u64> {
-        (!self.is_cast).then_some(self.seq)
+    fn call_seq(&self) -> Option<u64> {
+        self.caller.seq()
     }
 
-    fn queue(self, name: &str, outcome: Result<CallOutcome, RefusedCall>) -> QueueLevel {
+    fn queue(&self, name: &str, outcome: Result<CallOutcome, RefusedCall>) -> QueueLevel {
         let has_ended = !matches!(outcome, Ok(CallOutcome::Spawned));
-        if self.is_cast && has_ended {
+        if matches!(self.caller, Caller::Cast(_)) && has_ended {
             self.node
                 .queue(&ToOrigin::Reply { seq: self.seq }, NO_PAYLOAD);
         }
-        reply::queue(self.node, self.call_seq(), &name, outcome)
+        reply::queue(self.node, &self.caller, &name, outcome)
     }
 }
 
@@ -74,7 +74,11 @@ impl ClosureCall<'_> {
     #[inline(never)]
     fn invoke(&self, code: ClosureCode) -> Result<CallOutcome, RefusedCall> {
         let request = ClosureRequest {
-            arguments: buffers::copy(self.arguments),
+            arguments: ClosureArguments {
+                bytes: buffers::copy(self.arguments),
+                function: self.name.to_owned(),
+                report_change: changed_values::report_in_arguments,
+            },
             out: reply::begin(self.reply_to.call_seq()),
         };
         let notice = BeginNotice::take(self.reply_to.node, self.reply_to.call_seq());
@@ -152,7 +156,7 @@ impl ClosureCall<'_> {
         when_given_up: WhenGivenUp,
         create_future: impl FnOnce() -> LocalFuture<CallResult> + Send + 'static,
     ) {
-        let reply_to = self.reply_to;
+        let reply_to = self.reply_to.clone();
         let name = self.name.to_owned();
         let lease = Arc::clone(thread);
 

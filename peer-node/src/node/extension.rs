@@ -17,8 +17,9 @@ use peer_base::diag::{backtrace, user_frames};
 use peer_base::os::BeforeMain;
 
 use crate::api::barrier::BarrierGate;
-use crate::api::mailbox::{DeliveryProblem, MailboxMessage, Mailboxes};
+use crate::api::mailbox::{DeliveryProblem, MailboxMessage, Mailboxes, UnopenedMailbox};
 use crate::diag::error::{BarrierBreakCause, DetailedKind, Error};
+use crate::protocol::wire::change_report::ChangeReport;
 
 /// A closure that owns a captured stack. Calling the closure looks up the source locations of the
 /// user's frames, which is slow.
@@ -78,15 +79,17 @@ pub trait ProcessExtension: Sync {
     }
 
     /// Reports that a message has not reached an open mailbox.
-    fn report_undelivered(&self, problem: &DeliveryProblem) {
-        let lines: String = problem
-            .to_string()
-            .lines()
-            .map(|line| format!("{CONSOLE_PREFIX}{line}\n"))
-            .collect();
-        // Fails only if standard error is closed, and then there is no reader.
-        let _ = io::stderr().write_all(lines.as_bytes());
+    fn report_undelivered(&self, problem: &DeliveryProblem, _sent_at: Option<&str>) {
+        print_note(&problem.to_string());
     }
+
+    /// Reports that this process, which is no node, has not received a value as it was sent.
+    fn report_changed_value(&self, report: ChangeReport) {
+        print_note(&report.text);
+    }
+
+    /// Reports that a receive from the mailbox `awaited` has timed out beside an `unopened` one.
+    fn report_unopened_mailbox(&self, _awaited: &str, _unopened: UnopenedMailbox) {}
 
     /// Captures the stack of the calling thread.
     ///
@@ -100,6 +103,15 @@ pub trait ProcessExtension: Sync {
             user_frames::extract_trace(&frames)
         })
     }
+}
+
+fn print_note(text: &str) {
+    let lines: String = text
+        .lines()
+        .map(|line| format!("{CONSOLE_PREFIX}{line}\n"))
+        .collect();
+    // Fails only if standard error is closed, and then there is no reader.
+    let _ = io::stderr().write_all(lines.as_bytes());
 }
 
 struct PlainServer;

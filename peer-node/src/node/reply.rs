@@ -18,6 +18,24 @@ use crate::protocol::wire::message::{self, CallRefusal, NO_PAYLOAD, ToOrigin};
 
 const INITIAL_REPLY_CAPACITY: usize = 64;
 
+/// How the origin has asked for a function.
+#[derive(Clone)]
+pub(super) enum Caller {
+    /// It waits for the reply with this number.
+    Call(u64),
+    /// It wants no reply. An origin of the same build tells the source location of the cast.
+    Cast(Option<String>),
+}
+
+impl Caller {
+    pub(super) fn seq(&self) -> Option<u64> {
+        match self {
+            Self::Call(seq) => Some(*seq),
+            Self::Cast(_) => None,
+        }
+    }
+}
+
 pub(super) enum CallOutcome {
     /// The reply frame, with its length field not filled in yet. For a cast, this is the encoded
     /// result, which is not sent.
@@ -68,13 +86,16 @@ pub(super) fn begin(seq: Option<u64>) -> Vec<u8> {
 /// Queues the message that tells the origin the outcome of its call to the function `name`.
 pub(super) fn queue(
     node: &NodeRuntime,
-    seq: Option<u64>,
+    caller: &Caller,
     name: &dyn Display,
     outcome: Result<CallOutcome, RefusedCall>,
 ) -> QueueLevel {
-    let Some(seq) = seq else {
-        report_if_cast_failed(node, name, outcome);
-        return QueueLevel::HasRoom;
+    let seq = match caller {
+        Caller::Call(seq) => *seq,
+        Caller::Cast(cast_at) => {
+            report_if_cast_failed(node, name, cast_at.as_deref(), outcome);
+            return QueueLevel::HasRoom;
+        }
     };
 
     match outcome {
@@ -89,21 +110,30 @@ pub(super) fn queue(
 fn report_if_cast_failed(
     node: &NodeRuntime,
     name: &dyn Display,
+    cast_at: Option<&str>,
     outcome: Result<CallOutcome, RefusedCall>,
 ) {
+    // The location comes first, because the origin cuts a long error. A closure has it in its name.
+    let cast = || {
+        let cast = format!("cast to `{name}`");
+        match cast_at {
+            Some(location) if !cast.contains(location) => format!("at {location}, {cast}"),
+            _ => cast,
+        }
+    };
     match outcome {
         Ok(CallOutcome::Reply(result)) if value::is_err(&result) => {
             let error = value::describe(&result);
-            node.report_lost(&format!("cast to `{name}`: it returned {error}"));
+            node.report_lost(&format!("{}: it returned {error}", cast()));
         }
         // The panic has been printed, and the origin reads it on the console.
         Ok(CallOutcome::Panic(panic)) => {
             if let Some(hint) = panic::runtime_hint(&panic) {
-                node.print_note(&format!("cast to `{name}`: {hint}"));
+                node.print_note(&format!("{}: {hint}", cast()));
             }
         }
         Ok(CallOutcome::Reply(_) | CallOutcome::Spawned) => {}
-        Err(RefusedCall { text, .. }) => node.report_lost(&format!("cast to `{name}`: {text}")),
+        Err(RefusedCall { text, .. }) => node.report_lost(&format!("{}: {text}", cast())),
     }
 }
 

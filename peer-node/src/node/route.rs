@@ -5,19 +5,21 @@
 //! and has no peer that is, passes the message on to its own origin.
 
 use std::borrow::Borrow;
+use std::panic::Location;
 use std::sync::{Arc, OnceLock, Weak};
 
 use peer_base::os;
 use peer_base::util::mutex::Mutex;
 use serde::Serialize;
 
-use super::extension;
 use super::runtime::{self, Backpressure};
+use super::{changed_values, extension};
 use crate::api::codec::Encoding;
 use crate::api::mailbox::{
     Address, DeliveryProblem, Mailbox, MailboxMessage, Mailboxes, MessageTarget, ROOT_TABLE_ID,
-    own_home_id,
+    ReceiveReporters, own_home_id, with_sent_at,
 };
+use crate::api::value::message_pack;
 
 /// The mailbox tables of all live scopes in this process.
 static MAILBOXES: Mutex<Vec<Weak<Mailboxes>>> = Mutex::new(Vec::new());
@@ -30,7 +32,13 @@ pub fn root_mailboxes() -> &'static Arc<Mailboxes> {
 
 /// Creates the mailbox table of a scope, and makes it reachable by address.
 pub fn new_mailboxes() -> Arc<Mailboxes> {
-    let mailboxes = Arc::new(Mailboxes::new(os::build_id()));
+    let reporters = ReceiveReporters {
+        changed_value: changed_values::report_in_message,
+        unopened_mailbox: |awaited, unopened| {
+            extension::get().report_unopened_mailbox(awaited, unopened);
+        },
+    };
+    let mailboxes = Arc::new(Mailboxes::new(os::build_id(), reporters));
 
     let mut tables = MAILBOXES.lock();
     // The scope of a plain test lives until the process exits, so remove the closed tables, too.
@@ -91,11 +99,13 @@ fn send(message: MailboxMessage, backpressure: Backpressure) -> Result<(), Deliv
 
 /// Reports a problem with a message. A node tells its origin of a lost message, so that the test
 /// gets a warning. This process reports any other problem itself.
-pub(super) fn report_if_undelivered(sent: Result<(), DeliveryProblem>) {
+pub(super) fn report_if_undelivered(sent: Result<(), DeliveryProblem>, sent_at: Option<&str>) {
     let Err(problem) = sent else { return };
     match runtime::get() {
-        Some(node) if problem.is_loss() => node.report_lost(&problem.to_string()),
-        _ => extension::get().report_undelivered(&problem),
+        Some(node) if problem.is_loss() => {
+            node.report_lost(&with_sent_at(&problem.to_string(), sent_at));
+        }
+        _ => extension::get().report_undelivered(&problem, sent_at),
     }
 }
 
@@ -118,6 +128,7 @@ pub fn mailbox<T>(name: &str) -> Mailbox<T> {
 
 /// Sends `message` to the mailbox `name` in the root scope of the node with the id `home`. That
 /// node must run the same build as this process.
+#[track_caller]
 pub fn send_to_root<M: Serialize>(home: u128, name: &str, message: &M) {
     let to = MessageTarget::Address {
         home,
@@ -128,6 +139,7 @@ pub fn send_to_root<M: Serialize>(home: u128, name: &str, message: &M) {
 }
 
 /// Sends `message` to a mailbox whose process has the build id `reader_build`.
+#[track_caller]
 fn encode_and_send<M: Serialize>(to: MessageTarget, reader_build: u128, message: &M) {
     // A message that leaves a node may pass through the origin, which must know its encoding, too.
     let is_local = matches!(to, MessageTarget::Address { home, .. } if home == own_home_id());
@@ -138,19 +150,29 @@ fn encode_and_send<M: Serialize>(to: MessageTarget, reader_build: u128, message:
     };
     let encoding = Encoding::for_message(reader_build, forwarder_build);
 
-    let result =
-        encode(to, encoding, message).and_then(|encoded| send(encoded, Backpressure::Wait));
-    report_if_undelivered(result);
+    let sent_at = Location::caller().to_string();
+    let result = encode(to, encoding, message, &sent_at)
+        .and_then(|encoded| send(encoded, Backpressure::Wait));
+    report_if_undelivered(result, Some(&sent_at));
 }
 
 pub(super) fn encode<M: Serialize>(
     to: MessageTarget,
     encoding: Encoding,
     message: &M,
+    sent_at: &str,
 ) -> Result<MailboxMessage, DeliveryProblem> {
     let name = to.name().to_owned();
-    MailboxMessage::new(to, encoding, message)
-        .map_err(|problem| DeliveryProblem::Codec { name, problem })
+    if encoding == Encoding::MessagePack
+        && let Some(change) = message_pack::change_on_writing(message)
+    {
+        changed_values::report_in_message(&name, &change);
+    }
+
+    let mut encoded = MailboxMessage::new(to, encoding, message)
+        .map_err(|problem| DeliveryProblem::Codec { name, problem })?;
+    encoded.sent_at = Some(sent_at.to_owned());
+    Ok(encoded)
 }
 
 impl<T: Serialize> Address<T> {
@@ -159,6 +181,7 @@ impl<T: Serialize> Address<T> {
     /// of the kind `lost`.
     ///
     /// See [`Mailbox`](crate::Mailbox) for an example.
+    #[track_caller]
     pub fn send(&self, message: impl Borrow<T>) {
         encode_and_send(self.target(), self.build, message.borrow());
     }

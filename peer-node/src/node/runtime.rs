@@ -8,7 +8,7 @@ use peer_base::text::truncate;
 
 use super::erlang_origin::ErlangOrigin;
 use super::input::StdinFeeder;
-use crate::api::mailbox::MailboxMessage;
+use crate::api::mailbox::{MailboxMessage, with_sent_at};
 use crate::protocol::link::blocking::ControlWriter;
 use crate::protocol::wire::message::{self, BootSpec, NO_PAYLOAD, ToOrigin};
 
@@ -79,11 +79,8 @@ impl NodeRuntime {
         message: &MailboxMessage,
         backpressure: Backpressure,
     ) {
-        let header = ToOrigin::Message {
-            to: message.to.clone(),
-            type_name: &message.type_name,
-            encoding: message.encoding,
-        };
+        let is_same_build = self.spec.build == os::build_id() && !self.has_erlang_origin();
+        let header = ToOrigin::for_message(message, is_same_build);
         let mut append_result = Ok(());
         self.out.enqueue(|queue| {
             append_result = message::append(queue, self.frame_limit(), &header, &message.payload);
@@ -96,12 +93,13 @@ impl NodeRuntime {
         }
 
         if let Err(length) = append_result {
-            self.report_lost(&format!(
+            let text = format!(
                 "dropped a message of {length} bytes for mailbox `{}`: the limit is {}; raise the \
                  option `frame_limit`",
                 message.to.name(),
                 self.frame_limit()
-            ));
+            );
+            self.report_lost(&with_sent_at(&text, message.sent_at.as_deref()));
         }
     }
 

@@ -17,6 +17,7 @@ use peer_base::util::{shortage, threads};
 use super::boot::{self, PreparedNode};
 use super::closure::{ClosureCall, ReplyTarget};
 use super::lead::{Lead, LeadGuard};
+use super::reply::Caller;
 use super::runtime::{self, NodeRuntime};
 use super::{barrier, begin_notice, call, cancellation, erlang, halt, objects, reply, route};
 use crate::api::codec::Encoding;
@@ -147,13 +148,13 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
         // no code of the user on this thread is handled without giving up the lead.
         let seq = match message {
             ToPeer::Call { seq, .. } | ToPeer::Apply { seq, .. } => Some(seq),
-            ToPeer::Cast { .. } => None,
+            ToPeer::Cast { .. } | ToPeer::LocatedCast { .. } => None,
             ToPeer::Closure {
                 seq,
-                is_cast,
+                ref cast_at,
                 code: ClosureCode::Sync(_),
                 ..
-            } => (!is_cast).then_some(seq),
+            } => cast_at.is_none().then_some(seq),
             other => {
                 handle_message(node, other, payload);
                 buffers::recycle(frame);
@@ -188,18 +189,25 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
 
 /// Runs or starts the function that a call or a cast names.
 fn run_call(node: &'static NodeRuntime, message: ToPeer<'_>, arguments: &[u8]) -> QueueLevel {
-    let (seq, encoding, function) = match message {
-        ToPeer::Call { seq, function } => (Some(seq), function.encoding(), function),
-        ToPeer::Apply { seq, function } => (Some(seq), Encoding::Value, function),
-        ToPeer::Cast { function } => (None, function.encoding(), function),
+    let (caller, encoding, function) = match message {
+        ToPeer::Call { seq, function } => (Caller::Call(seq), function.encoding(), function),
+        ToPeer::Apply { seq, function } => (Caller::Call(seq), Encoding::Value, function),
+        ToPeer::Cast { function } => (Caller::Cast(None), function.encoding(), function),
+        ToPeer::LocatedCast { function, cast_at } => {
+            (Caller::Cast(Some(cast_at)), function.encoding(), function)
+        }
         ToPeer::Closure {
             seq,
-            is_cast,
+            cast_at,
             name,
             code,
         } => {
+            let caller = match cast_at {
+                Some(_) => Caller::Cast(cast_at),
+                None => Caller::Call(seq),
+            };
             let call = ClosureCall {
-                reply_to: ReplyTarget { node, seq, is_cast },
+                reply_to: ReplyTarget { node, seq, caller },
                 name,
                 arguments,
             };
@@ -207,7 +215,7 @@ fn run_call(node: &'static NodeRuntime, message: ToPeer<'_>, arguments: &[u8]) -
         }
         _ => return QueueLevel::HasRoom,
     };
-    call::run(node, seq, &function, encoding, arguments)
+    call::run(node, &caller, &function, encoding, arguments)
 }
 
 /// Gives up the lead before this thread runs a function.
@@ -268,9 +276,15 @@ fn handle_message(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8
                 type_name: type_name.to_owned(),
                 encoding,
                 payload: payload.to_vec(),
+                sent_at: None,
             };
             let delivery = route::deliver(route::root_mailboxes(), message);
-            route::report_if_undelivered(delivery);
+            route::report_if_undelivered(delivery, None);
+        }
+        ToPeer::LocatedMessage(header) => {
+            let sent_at = header.sent_at;
+            let delivery = route::deliver(route::root_mailboxes(), header.with_payload(payload));
+            route::report_if_undelivered(delivery, Some(sent_at));
         }
         ToPeer::Halt => {
             // Ignore the halt request if the node has crashed and is waiting for the origin to
@@ -334,7 +348,8 @@ fn handle_message(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8
         | ToPeer::IoReply
         | ToPeer::Call { .. }
         | ToPeer::Apply { .. }
-        | ToPeer::Cast { .. } => {}
+        | ToPeer::Cast { .. }
+        | ToPeer::LocatedCast { .. } => {}
     }
 }
 

@@ -19,6 +19,7 @@
 //! `Apply` and `Lost` go only to a build that [knows them](peer_base::os::knows_value_encoding).
 //! The messages from `Closure` on, and those from `Begun` on, pass only between processes of one build.
 
+pub mod change_report;
 pub mod closure;
 pub mod dialect;
 pub mod frame;

@@ -7,7 +7,8 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use peer_base::util::buffers;
-use peer_node::api::{codec, value};
+use peer_node::api::codec;
+use peer_node::api::value::{self, Decoded, WrittenAs};
 use peer_node::diag::error::{DetailedKind, Error};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -16,7 +17,7 @@ use super::object::{HeldObject, ObjectClosure};
 use super::send::EncodedCall;
 use super::spawned_tasks::{self, TokioTaskId};
 use super::untyped_call::{CallCompletion, UntypedCall};
-use super::{lost_errors, request_trace};
+use super::{changed_values, lost_errors, request_trace};
 use crate::link::pending_calls::{CallName, CallerKind};
 use crate::state::incarnation::Incarnation;
 use crate::state::moment::Moment;
@@ -64,7 +65,7 @@ pub struct Call<R> {
 }
 
 /// Turns a reply into a value.
-pub(crate) type DecodeReply<R> = fn(&[u8]) -> Result<R, codec::CodecError>;
+pub(crate) type DecodeReply<R> = fn(&[u8]) -> Result<Decoded<R>, codec::CodecError>;
 
 /// Where the result of a successful call comes from.
 enum CallOutput<R> {
@@ -76,8 +77,8 @@ enum CallOutput<R> {
 /// Decodes the reply of a node that runs the origin's build.
 pub(crate) fn decode_typed<R: Serialize + DeserializeOwned>(
     bytes: &[u8],
-) -> Result<R, codec::CodecError> {
-    Ok(value::decode(bytes)?)
+) -> Result<Decoded<R>, codec::CodecError> {
+    Ok(value::decode_and_compare(bytes, WrittenAs::SameType)?)
 }
 
 impl<R> Call<R> {
@@ -165,17 +166,21 @@ impl<R> Call<R> {
             }
         };
 
-        let result = decode(&payload).map_err(|problem| {
+        let decoded = decode(&payload).map_err(|problem| {
             let type_name = std::any::type_name::<R>();
             self.call
                 .decode_error(payload.len(), type_name, &problem.to_string())
         })?;
 
+        if let Some(change) = &decoded.change {
+            let subject = format!("the result of {}", self.call.name.with_location());
+            changed_values::warn(self.peer(), &subject, change);
+        }
         if codec::is_err::<R>(&payload) {
             self.call.record_returned_err();
         }
         buffers::recycle(payload);
-        Ok(result)
+        Ok(decoded.value)
     }
 
     /// Returns the record of the failure in `completion`, for the case that the test never receives
@@ -186,7 +191,7 @@ impl<R> Call<R> {
                 let returned_err = completion.returned_err.as_ref()?;
                 lost_errors::from_call_failure(&self.call.name, returned_err, completion.at)
             }
-            Err(error) => lost_errors::from_call_error(error, completion.at)?,
+            Err(error) => lost_errors::from_call_error(&self.call.name, error, completion.at)?,
         };
 
         match self.call.caller {

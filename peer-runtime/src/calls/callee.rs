@@ -93,6 +93,10 @@ impl Callee {
                 }
                 Ok(match kind {
                     CallKind::Call => ToPeer::Call { seq, function },
+                    CallKind::Cast if peer.link.is_same_build() => ToPeer::LocatedCast {
+                        function,
+                        cast_at: self.name.location.to_string(),
+                    },
                     CallKind::Cast => ToPeer::Cast { function },
                 })
             }
@@ -102,10 +106,10 @@ impl Callee {
             }
             Lookup::ByPosition(Ok(code)) => {
                 let name = &self.name.function;
-                let is_cast = kind == CallKind::Cast;
+                let cast_at = (kind == CallKind::Cast).then(|| self.name.location.to_string());
                 Ok(ToPeer::Closure {
                     seq,
-                    is_cast,
+                    cast_at,
                     name,
                     code,
                 })

@@ -22,13 +22,14 @@ use peer_base::util::shortage::Shortage;
 use peer_base::util::{buffers, io_thread};
 use peer_node::api::mailbox::MailboxMessage;
 use peer_node::api::{codec, value};
+use peer_node::protocol::wire::change_report::ChangeReport;
 use peer_node::protocol::wire::frame::{FrameStream, StreamItem};
 use peer_node::protocol::wire::message::{self, ToOrigin, ToPeer};
 use peer_report::facts::timeline::ActivityKind;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-use super::{barrier, lost_errors};
+use super::{barrier, changed_values, lost_errors};
 use crate::link::handshake::{self, NodeHello};
 use crate::link::legacy_protocol;
 use crate::link::pending_calls::{CallAnswer, RemovedCall};
@@ -481,6 +482,10 @@ fn handle_message(
         ToOrigin::Message { to, .. } if to.name() == NestedPeerCrash::MAILBOX => {
             record_nested_crashes(peer, payload)?;
         }
+        ToOrigin::Message { to, .. } if to.name() == ChangeReport::MAILBOX => {
+            let report = codec::from_postcard(payload).map_err(protocol_error)?;
+            changed_values::record_from_node(peer, report);
+        }
         ToOrigin::Message {
             to,
             type_name,
@@ -491,9 +496,16 @@ fn handle_message(
                 type_name: type_name.to_owned(),
                 encoding,
                 payload: payload.to_vec(),
+                sent_at: None,
             };
             if let Err(problem) = peer.owner.deliver(message) {
-                lost_errors::record_undelivered(peer, &problem);
+                lost_errors::record_undelivered(peer, &problem, None);
+            }
+        }
+        ToOrigin::LocatedMessage(header) => {
+            let sent_at = header.sent_at;
+            if let Err(problem) = peer.owner.deliver(header.with_payload(payload)) {
+                lost_errors::record_undelivered(peer, &problem, Some(sent_at));
             }
         }
         ToOrigin::Started { node } => {

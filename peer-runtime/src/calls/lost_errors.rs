@@ -24,7 +24,7 @@ pub(super) fn record_from_node(peer: &Incarnation, text: &str) {
 
 /// Records that a cast or a message could not be sent to the peer. If the peer is down because the
 /// test or a fault has ended it, the loss is expected, and only the console notes it.
-pub(crate) fn record_unsent(peer: &Incarnation, error: &Error) {
+pub(crate) fn record_unsent(peer: &Incarnation, error: &Error, sent_at: Option<&str>) {
     let status = peer.lifecycle.status();
     // A booting peer refuses with the same kind of error as one that is stopping or down.
     let is_down_or_stopping = error.is_noconnection() && status.state != PeerState::Booting;
@@ -36,7 +36,7 @@ pub(crate) fn record_unsent(peer: &Incarnation, error: &Error) {
         Some(hint) => format!("{}; {hint}", error.unwatched_summary()),
         None => error.unwatched_summary(),
     };
-    let lost_error = |kind| LostError::new(kind, &text);
+    let lost_error = |kind| LostError::new(kind, &text).sent_at(sent_at);
     if !is_down_or_stopping {
         record(peer, lost_error(LostErrorKind::Error));
     } else if !is_ended_on_purpose {
@@ -48,12 +48,17 @@ pub(crate) fn record_unsent(peer: &Incarnation, error: &Error) {
 }
 
 /// Records that a message of the peer has not reached an open mailbox.
-pub(super) fn record_undelivered(peer: &Incarnation, problem: &DeliveryProblem) {
+pub(super) fn record_undelivered(
+    peer: &Incarnation,
+    problem: &DeliveryProblem,
+    sent_at: Option<&str>,
+) {
     let text = problem.to_string();
     // A node that has outlived its test may go on sending to it.
     let has_outlived_test = problem.is_after_scope() && peer.owner.has_ended();
     if problem.is_loss() && !has_outlived_test {
-        record(peer, LostError::new(LostErrorKind::Error, &text));
+        let lost = LostError::new(LostErrorKind::Error, &text);
+        record(peer, lost.sent_at(sent_at));
     }
     peer.notify_owner(PeerEvent::Note(&text));
 }
@@ -76,19 +81,17 @@ pub(super) fn record_abandoned_answer(
 
 /// Builds the record of a call whose answer, which arrived `at` that time, describes `failure`.
 pub(super) fn from_call_failure(name: &CallName, failure: &str, at: Instant) -> LostError {
+    let text = format!("call to {}: {failure}", name.with_location());
     LostError {
         at,
-        ..LostError::new(
-            LostErrorKind::Error,
-            &format!("call to `{name}`: {failure}"),
-        )
+        ..LostError::new(LostErrorKind::Error, &text)
     }
 }
 
 /// Builds the record of a failed call. Returns `None` for the errors that the test need not
 /// receive: after a time-out, the remote function runs on and can still report its own error, and
 /// the exit of a node gets its own verdict.
-pub(super) fn from_call_error(error: &Error, at: Instant) -> Option<LostError> {
+pub(super) fn from_call_error(name: &CallName, error: &Error, at: Instant) -> Option<LostError> {
     let kind = match error.unwatched_kind() {
         DetailedKind::Timeout | DetailedKind::NoConnection(_) | DetailedKind::NoProcess(_) => {
             return None;
@@ -97,8 +100,8 @@ pub(super) fn from_call_error(error: &Error, at: Instant) -> Option<LostError> {
         _ => LostErrorKind::Error,
     };
     Some(LostError {
-        at,
-        ..LostError::new(kind, &error.unwatched_summary())
+        kind,
+        ..from_call_failure(name, &error.unwatched_text(), at)
     })
 }
 

@@ -31,9 +31,7 @@ pub(super) fn warn_if_refused(
         DetailedKind::Undef if name.closure.is_some() => None,
         DetailedKind::Undef => Some("is_undef()"),
         DetailedKind::BadArg => Some("is_badarg()"),
-        DetailedKind::Codec => Some("is_codec()"),
-        DetailedKind::TooLarge => Some("is_too_large()"),
-        DetailedKind::Released => Some("kind()"),
+        DetailedKind::Codec | DetailedKind::TooLarge | DetailedKind::Released => Some("kind()"),
         _ => return,
     };
     if check.is_some() && caller == CallerKind::Library {

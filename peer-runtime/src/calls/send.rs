@@ -7,7 +7,7 @@ use std::time::Instant;
 use peer_base::util::buffers;
 use peer_node::api::codec::{self, CodecError, Encoding};
 use peer_node::api::mailbox::{Destination, MailboxMessage, Recipient};
-use peer_node::api::value::{self, ValueError};
+use peer_node::api::value::{self, ValueError, message_pack};
 use peer_node::diag::error::{DetailedKind, Error};
 use peer_node::protocol::wire::frame;
 use peer_node::protocol::wire::message::{self, FunctionRef, ToPeer};
@@ -15,7 +15,7 @@ use peer_report::facts::timeline::ActivityKind;
 use serde::Serialize;
 
 use super::callee::{self, CallKind, Callee};
-use super::{discard, request_trace};
+use super::{changed_values, discard, request_trace};
 use crate::options::Input;
 use crate::options::peer_kind::{Dialect, PeerKind};
 use crate::os;
@@ -189,6 +189,7 @@ pub(crate) fn message<M: Serialize>(
     peer: &Incarnation,
     to: Recipient,
     message: &M,
+    sent_at: &str,
 ) -> Result<(), Error> {
     let Destination { target: to, build } = to.0;
     let operation = format!("message to mailbox `{}`", to.name());
@@ -202,9 +203,15 @@ pub(crate) fn message<M: Serialize>(
         // message. The builds of both must know the encoding.
         let recipient_build = build.unwrap_or(peer_build);
         let encoding = Encoding::for_message(recipient_build, peer_build);
+        if encoding == Encoding::MessagePack
+            && peer.link.hello.get().is_some()
+            && let Some(change) = message_pack::change_on_writing(message)
+        {
+            changed_values::warn(peer, &format!("the {operation} at {sent_at}"), &change);
+        }
         MailboxMessage::new(to, encoding, message)
     };
-    let mailbox_message = encoded.map_err(|problem| {
+    let mut mailbox_message = encoded.map_err(|problem| {
         peer.error(
             DetailedKind::Codec,
             operation,
@@ -212,6 +219,7 @@ pub(crate) fn message<M: Serialize>(
         )
     })?;
 
+    mailbox_message.sent_at = Some(sent_at.to_owned());
     encoded_message(peer, &mailbox_message)
 }
 
@@ -220,11 +228,7 @@ pub(crate) fn encoded_message(peer: &Incarnation, message: &MailboxMessage) -> R
     let operation = || format!("message to mailbox `{}`", message.to.name());
     check_is_node(peer, operation)?;
 
-    let header = ToPeer::Message {
-        to: message.to.clone(),
-        type_name: &message.type_name,
-        encoding: message.encoding,
-    };
+    let header = ToPeer::for_message(message, peer.link.is_same_build());
     let frame = frame_with_payload(peer, &header, &message.payload, operation)?;
     send_frame(peer, &frame, operation)
 }

@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
+use std::panic::Location;
 use std::process::ExitStatus;
 use std::sync::{Arc, Weak};
 
@@ -11,7 +12,7 @@ use peer_base::util::mutex::Mutex;
 use peer_node::api::barrier::Barrier;
 use peer_node::api::codec::{self, Encoding};
 use peer_node::api::mailbox::Recipient;
-use peer_node::api::value;
+use peer_node::api::value::{self, Decoded, message_pack};
 use peer_node::diag::error::{DetailedKind, Error};
 use peer_node::protocol::registry::RemoteFn;
 use peer_node::protocol::wire::message::FunctionRef;
@@ -19,10 +20,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::line_wait::{LinePattern, LineWait};
-use crate::calls::call::{Call, decode_typed};
+use crate::calls::call::{Call, DecodeReply, decode_typed};
 use crate::calls::callee::Callee;
-use crate::calls::lost_errors;
 use crate::calls::send::{self, EncodeArguments};
+use crate::calls::{changed_values, lost_errors};
 use crate::link::pending_calls::CallName;
 use crate::options::StartOptions;
 use crate::output::journal::{OutputLoss, OutputSource};
@@ -81,11 +82,21 @@ impl Peer {
     /// Give the parameters of a closure their types, and pass each value that it needs as an
     /// argument. A closure that uses `?` can end with [`peer::ok`](crate::ok). Errors and reports
     /// name a closure by the source location of this call, so give `#[track_caller]` to a helper
-    /// that passes closures on.
+    /// that passes closures on. If several closures of one function block their threads in one
+    /// node, and are defined apart from their calls, a report can swap their names.
+    ///
+    /// A closure that captures a variable compiles, and is refused when the call is awaited. A
+    /// captured value of the size zero and without a destructor is not noticed.
+    ///
+    /// Closures and functions without `#[remote]` run only in a node that has the test's own
+    /// executable, and their code must not be in a shared library. `peer` recognizes that
+    /// executable by the linker's build id and the size of its code, so do not give different
+    /// builds one fixed `--build-id`.
     ///
     /// A synchronous function runs outside the node's tokio runtime. An async `#[remote]` function
     /// is a task of that runtime. Any other async function or closure has a thread of its own, with
     /// a `LocalSet` and the timers of that runtime. So its future need not be `Send`, and may block.
+    /// [`Remote`](crate::Remote#blocking-code) says what that holds up.
     ///
     /// # Errors
     /// - `is_panic` if the function panicked, with the message, source location and backtrace
@@ -96,9 +107,9 @@ impl Peer {
     /// - `is_timeout` if the result took too long
     /// - `is_noconnection`, at once, if the node is booting, stopping or down, or goes down during
     ///   the call; [`is_unsent`](Error::is_unsent) tells these apart
-    /// - `is_too_large` if the arguments or the result exceed `frame_limit`
-    /// - `is_badarg` if the type of an argument refuses its value in the node, and `is_codec` if
-    ///   any other encoding or decoding fails; both errors have the message of the type
+    /// - the [kind](Error::kind) `TooLarge` if the arguments or the result exceed `frame_limit`
+    /// - `is_badarg` if the type of an argument refuses its value in the node, and the kind `Codec`
+    ///   if any other encoding or decoding fails; both errors have the message of the type
     ///
     /// # Values
     /// A value that survives a round trip through serde_json arrives equal. So do `Some(None)`,
@@ -107,19 +118,49 @@ impl Peer {
     ///
     /// - A value may be nested 512 levels deep. Each sequence, map, struct, variant and `Some` is a
     ///   level, and so is the tuple of arguments.
-    /// - A type gets only what its own serde code keeps. A `skip` field gets its default, an
-    ///   untagged enum takes the first variant that fits, and a tagged or flattened type refuses
-    ///   128-bit integers.
-    /// - A variant whose `alias` is the name of a later variant takes that variant's place, as in
-    ///   JSON.
+    /// - Its encoding, which includes the names of all its fields, must fit into
+    ///   [`frame_limit`](StartOptions::frame_limit), by default 64 MiB.
+    /// - A tagged or flattened type refuses 128-bit integers.
     /// - The encoding is human-readable in serde's sense, so a type with two forms uses the one
     ///   that it has in JSON.
     /// - serde_json's `RawValue` arrives, but it cannot be read from a value of another type.
-    /// - If serde code can read a value in two ways, a call takes the one that encodes to what was
-    ///   sent. A mailbox and the result of `apply` cannot check that, because their types need no
-    ///   `Serialize`. There, bytes also fit a list of numbers in an untagged enum. A mailbox takes
-    ///   a `skip_deserializing` field directly beside a `skip_serializing` field of the same type
-    ///   for one field with two names.
+    ///
+    /// # Values that change
+    /// A type gets only what its own serde code keeps. If that code can read a value in several
+    /// ways, a call takes the one that encodes to what was sent. If none does, the test gets a
+    /// [warning](crate::Warning::Lost) that names the field. Typical causes are a `rename` for one
+    /// direction beside `flatten` or `tag`, an untagged enum whose earlier variant fits, too, and a
+    /// `default` other than the value that `skip_serializing_if` leaves out.
+    ///
+    /// A mailbox and the result of [`apply`](Self::apply) cannot encode a value again, because
+    /// their types need no `Serialize`. The arguments of `apply` may have other types than the
+    /// parameters. In these three cases, `peer` finds the fields that the receiving type drops or
+    /// guesses:
+    ///
+    /// | the receiving type | the test gets |
+    /// |---|---|
+    /// | drops `leaderId`, and reads `leader_id` | a warning |
+    /// | drops a field, and may lack another one, or is flattened, tagged or untagged | a note |
+    /// | drops a field, and has all that it reads | a note; nothing for a result of `apply`, or a message from another build to the test |
+    /// | accepts an unknown variant, as with `#[serde(other)]` | a note |
+    /// | is that of a mailbox, and matches a renamed field by its position | a note |
+    ///
+    /// A note fails no strict test. A `skip_deserializing` field of a plain struct is only a note
+    /// in a call, too.
+    ///
+    /// These changes are not noticed:
+    /// - A field that is never sent gets its default. That applies to `skip`, to
+    ///   `skip_serializing`, and to a field that the other build does not have.
+    /// - The type's own code changes the value, as with `deserialize_with`, or writes two variants
+    ///   of an untagged enum alike.
+    /// - The `default` of a left-out field is compared only in a call, and up to 32 KiB.
+    /// - In the three cases above, a flattened, tagged or untagged type is checked only for dropped
+    ///   fields, and only in values up to 32 KiB. So bytes also fit a list of numbers in an
+    ///   untagged enum, a flattened map can take a renamed field, and an unknown `tag` can select
+    ///   the `other` variant. Each new list of field names costs further decodings, which stop for
+    ///   a type after 1 MiB or 2,048 of them.
+    /// - In a mailbox, a variant whose `alias` is the name of a later variant can take that
+    ///   variant's place, as in JSON.
     #[doc(alias("rpc", "erpc"))]
     #[track_caller]
     pub fn call<F, A, M>(&self, function: F, args: A) -> Call<F::Output>
@@ -161,8 +202,14 @@ impl Peer {
     ///
     /// Arguments and results are encoded with their field names, so that the two builds may differ.
     /// The same [values](Self::call) arrive as with `call`, if their types read the names that they
-    /// write. A server that was built with release 5c6e9f81 or an older one gets MessagePack, which
-    /// turns `Some(None)` and `Some(())` into `None`.
+    /// write. `R` may have only some of the result's fields. Any other field that a type drops is a
+    /// warning or a note, as `call` describes.
+    ///
+    /// A server that was built with release 5c6e9f81 or an older one gets MessagePack, which turns
+    /// `Some(None)` and `Some(())` into `None`. The test gets a warning if it sends such a value,
+    /// or a note if that is a field. It does not learn of one in a result or in a message of that
+    /// server, nor of a field that the server drops. If such a server loses a message, only its
+    /// output shows that.
     ///
     /// For a node that runs the test executable, prefer [`call`](Self::call), which the compiler
     /// checks.
@@ -206,24 +253,32 @@ impl Peer {
         let encoding = send::named_call_encoding(&current);
         let encoded = send::encode_named_call(&current, function, encoding, &args);
 
-        let decode = match encoding {
-            Encoding::Value => |bytes: &[u8]| Ok(value::decode_by_name(bytes)?),
-            Encoding::Term => codec::from_term,
-            _ => codec::from_message_pack,
+        let name = CallName::new(format!("{module}::{name}"));
+        // MessagePack is also the default for a peer whose build is unknown, and which gets no
+        // call.
+        if encoding == Encoding::MessagePack
+            && current.link.hello.get().is_some()
+            && let Some(change) = message_pack::change_on_writing(&args)
+        {
+            let subject = format!("an argument of {}", name.with_location());
+            changed_values::warn(&current, &subject, &change);
+        }
+
+        // The caller chooses the fields that it wants from the result of another build.
+        let decode: DecodeReply<R> = match encoding {
+            Encoding::Value => |bytes| Ok(value::decode_by_name(bytes)?.allow_surplus()),
+            Encoding::Term => |bytes| codec::from_term(bytes).map(Decoded::unchanged),
+            _ => |bytes| codec::decode_message_pack(bytes).map(Decoded::allow_surplus),
         };
-        Call::new(
-            current,
-            CallName::new(format!("{module}::{name}")),
-            encoded,
-            decode,
-        )
+        Call::new(current, name, encoded, decode)
     }
 
     /// Calls a function in an Erlang node by module and name, without waiting for the result.
     ///
     /// Needs the feature `erlang`.
     ///
-    /// Mirrors OTP's `cast/4`.
+    /// Mirrors OTP's `cast/4`. If the function fails, the test gets no warning, and only the node's
+    /// output shows it.
     ///
     /// ```no_run
     /// use peer::erlang::Erlang;
@@ -235,6 +290,7 @@ impl Peer {
     /// # Ok(()) }
     /// ```
     #[cfg(erlang)]
+    #[track_caller]
     pub fn apply_cast<A: Serialize>(&self, module: &str, name: &str, args: A) {
         let current = self.current();
         let function = FunctionRef::Named {
@@ -243,7 +299,8 @@ impl Peer {
             signature: "",
         };
         if let Err(error) = send::cast_named(&current, function, &args) {
-            lost_errors::record_unsent(&current, &error);
+            let cast_at = Location::caller().to_string();
+            lost_errors::record_unsent(&current, &error, Some(&cast_at));
         }
     }
 
@@ -266,12 +323,18 @@ impl Peer {
     /// # node.stop().await?; Ok(()) }
     /// ```
     #[cfg(erlang)]
+    #[track_caller]
     pub fn eval<R: DeserializeOwned>(&self, code: impl Into<String>) -> crate::erlang::Eval<R> {
         crate::erlang::Eval::new(self.current(), code.into())
     }
 
     /// Calls `function` on the node without waiting for the result. If it cannot run or returns an
-    /// `Err`, the test gets a [warning](crate::Warning::Lost). Mirrors OTP's `cast/4`.
+    /// `Err`, the test gets a [warning](crate::Warning::Lost) with the line of the cast. Mirrors
+    /// OTP's `cast/4`.
+    ///
+    /// A stop and the end of the test give a cast that is computing 30 ms of CPU time to fail. They
+    /// do not wait for a cast that sleeps or awaits something, and a kill waits for none. Its error
+    /// is then never reported, so await a [`call`](Self::call) if the result matters.
     ///
     /// Like [`send`](Self::send), it returns no error if the node is down. Reports do not list a
     /// cast among the running calls.
@@ -284,13 +347,16 @@ impl Peer {
         let current = self.current();
         let result = send::cast(&current, &callee, &|out| Ok(F::encode(&args, out)?));
         if let Err(error) = result {
-            lost_errors::record_unsent(&current, &error);
+            let cast_at = callee.name.location.to_string();
+            lost_errors::record_unsent(&current, &error, Some(&cast_at));
         }
     }
 
     /// Sends `message` to a mailbox of the node, by name or address. Messages from one task to one
     /// mailbox arrive in order. If a message is lost, the test gets a
-    /// [warning](crate::Warning::Lost). Mirrors OTP's `send/3`.
+    /// [warning](crate::Warning::Lost). That has the line of the `send`, unless the message is lost
+    /// in a node of another build. [`Mailbox`](crate::Mailbox) says which types to send, and what a
+    /// misspelled name does. Mirrors OTP's `send/3`.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -304,10 +370,12 @@ impl Peer {
     /// assert_eq!(peer.call(next, ()).await?.as_deref(), Some("hello"));
     /// # peer.stop().await?; Ok(()) }
     /// ```
+    #[track_caller]
     pub fn send<M: Serialize>(&self, to: impl Into<Recipient>, message: M) {
         let current = self.current();
-        if let Err(error) = send::message(&current, to.into(), &message) {
-            lost_errors::record_unsent(&current, &error);
+        let sent_at = Location::caller().to_string();
+        if let Err(error) = send::message(&current, to.into(), &message, &sent_at) {
+            lost_errors::record_unsent(&current, &error, Some(&sent_at));
         }
     }
 

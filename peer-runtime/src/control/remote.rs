@@ -57,6 +57,10 @@ pub(crate) use refuse_captures;
 /// Each method takes an async closure that captures nothing, or an async function. Its argument is
 /// one owned serde value: use a tuple for several, and a `String` for a `&str`. A closure that
 /// captures a variable fails in `cargo build` and `cargo test`, although `cargo check` accepts it.
+/// Like all [closures](Peer::call), these need a node that runs the test's own executable.
+///
+/// An object cannot borrow from another one. To hold a lock guard, use an owned one such as
+/// `OwnedMutexGuard`, or `Box::leak` what it borrows.
 ///
 /// These are [calls](Peer::call) like any other, with the same values, errors and time limit.
 ///
@@ -70,8 +74,14 @@ pub(crate) use refuse_captures;
 /// The calls of [`with_ref`](Self::with_ref) run concurrently, and take turns only with those of
 /// `with`.
 ///
-/// Other objects are not held up, even by code that blocks its thread. If a node has more than 256
-/// objects and running async closures, they share threads, and only an `await` lets the others run.
+/// # Blocking code
+/// Code that blocks its thread holds up the tasks that it has started with `spawn_local`, but no
+/// other objects. If a node has more than 256 objects and running async closures, they share
+/// threads, and only an `await` lets the others run.
+///
+/// As in any task, tokio lets a closure use its channels and sockets 128 times without yielding. A
+/// client that blocks in another executor than tokio's can use that up, and then spins. Run such a
+/// client inside `tokio::task::unconstrained(async { .. }).await`.
 ///
 /// # The end of an object
 /// Clones refer to the same object. When the last one is dropped, the node drops the object, once
@@ -81,10 +91,17 @@ pub(crate) use refuse_captures;
 /// is already running. Other code goes on meanwhile, so await [`release`](Self::release) before the
 /// test itself binds the object's port, takes its lock or sends a signal.
 ///
+/// If the test makes no call, the node learns of the drop within 0.2 s. After that, a kill or a
+/// pause can interrupt the destructor. [`signal`](Peer::signal) never waits for a drop.
+///
 /// Each object gets 5 s. A destructor that needs longer is a [warning](crate::Warning::Object), and
-/// so is [its panic](crate::Warning::Panic). Nothing waits for an object in a paused node; the
-/// book's limits have the other exceptions. The objects of a failing test stay until its report has
-/// inspected the nodes.
+/// so is [its panic](crate::Warning::Panic). A call waits as long for an abandoned call that still
+/// uses the object. A stop and the end of the test wait only for destructors, with all faults still
+/// in effect. Nothing waits for an object in a paused node, for a handle in a static, or at the end
+/// of the test for a handle that a spawned task still has. The objects of a failing test stay until
+/// its report has inspected the nodes.
+///
+/// The compiler warns of a discarded handle, except after `let _ =`.
 ///
 /// # Kills and restarts
 /// A kill, a stop or a restart of the node ends a held object without its destructor. Later calls

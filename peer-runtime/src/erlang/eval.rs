@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use peer_base::util::timeouts::CALL_TIMEOUT;
 use peer_node::api::codec::{CodecError, Encoding};
+use peer_node::api::value::Decoded;
 use peer_node::diag::error::{DetailedKind, Error};
 use peer_node::protocol::wire::message::FunctionRef;
 use peer_node::term::{Atom, Charlist, Term};
@@ -48,15 +49,18 @@ const EVAL: &str = "eval";
 #[must_use = "the code is not evaluated until this is awaited"]
 pub struct Eval<R> {
     peer: Arc<Incarnation>,
+    name: CallName,
     code: String,
     timeout: Duration,
     result: PhantomData<fn() -> R>,
 }
 
 impl<R> Eval<R> {
+    #[track_caller]
     pub(crate) fn new(peer: Arc<Incarnation>, code: String) -> Self {
         Self {
             peer,
+            name: CallName::new(EVAL),
             code,
             timeout: CALL_TIMEOUT,
             result: PhantomData,
@@ -83,9 +87,11 @@ impl<R> Eval<R> {
             signature: "",
         };
         let frame = send::encode_named_call(&self.peer, function, Encoding::Term, &args);
-        let decode =
-            |bytes: &[u8]| Term::decode(bytes).map_err(|problem| CodecError::Term(problem.into()));
-        let call = Call::new(Arc::clone(&self.peer), CallName::new(EVAL), frame, decode);
+        let decode = |bytes: &[u8]| {
+            let term = Term::decode(bytes).map_err(|problem| CodecError::Term(problem.into()))?;
+            Ok(Decoded::unchanged(term))
+        };
+        let call = Call::new(Arc::clone(&self.peer), self.name.clone(), frame, decode);
 
         match call.timeout(self.timeout).await? {
             Term::Tuple(items) => Ok(items),

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use peer_node::api::codec::Encoding;
+use peer_node::api::value::Decoded;
 use peer_node::protocol::wire::message::{self, ToOrigin, ToPeer};
 
 use super::stream::LENGTH_PREFIX_BYTES;
@@ -88,7 +89,7 @@ pub(super) type SamplePayload = (
 /// does not equal itself.
 fn check_payload(bytes: &[u8]) {
     for encoding in [Encoding::Postcard, Encoding::MessagePack] {
-        let Ok(value) = encoding.decode::<SamplePayload>(bytes) else {
+        let Ok(Decoded { value, .. }) = encoding.decode::<SamplePayload>(bytes) else {
             continue;
         };
 
@@ -98,7 +99,8 @@ fn check_payload(bytes: &[u8]) {
             .expect("what was decoded can be encoded");
         let again: SamplePayload = encoding
             .decode(&once)
-            .expect("what was encoded can be decoded");
+            .expect("what was encoded can be decoded")
+            .value;
 
         let mut twice = Vec::new();
         encoding.append(&again, &mut twice).expect("and again");

@@ -133,7 +133,7 @@ fn frames_to_peer() -> Vec<Vec<u8>> {
     };
     let closure = ToPeer::Closure {
         seq: 3,
-        is_cast: false,
+        cast_at: None,
         name: "closure at tests/kv.rs:7:5",
         code: RemoteFn::<(), _>::closure_code(|| ()).expect("it captures nothing"),
     };

@@ -108,7 +108,8 @@ impl CallName {
     /// Returns the quoted name, with the source location of the call unless the name has it.
     pub(crate) fn with_location(&self) -> String {
         let location = self.location.to_string();
-        if self.function.ends_with(&location) {
+        // This library makes the call of a rank.
+        if self.rank.is_some() || self.function.ends_with(&location) {
             format!("`{self}`")
         } else {
             format!("`{self}` at {location}")

@@ -8,9 +8,10 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use peer_node::api::barrier::BarrierGate;
-use peer_node::api::mailbox::{DeliveryProblem, Mailboxes};
+use peer_node::api::mailbox::{DeliveryProblem, Mailboxes, UnopenedMailbox};
 use peer_node::diag::error::Error;
 use peer_node::node;
+use peer_node::protocol::wire::change_report::ChangeReport;
 
 use super::end::cleanups::CleanupMoment;
 use super::handle::Scope;
@@ -21,7 +22,7 @@ use crate::state::pool_thread::PoolThread;
 use crate::verdicts::incident::Incident;
 use crate::verdicts::lost_error::{LostError, LostErrorKind};
 use crate::verdicts::owner::{PeerEvent, PeerEventSink};
-use crate::verdicts::pending_warning::WarningMessage;
+use crate::verdicts::pending_warning::{PendingWarning, WarningMessage};
 use crate::verdicts::warning::{IncidentPolicy, Warning};
 
 thread_local! {
@@ -489,15 +490,33 @@ pub(crate) fn mailboxes() -> Arc<Mailboxes> {
 
 /// Reports to the calling thread's scope that a message of this process has not reached an open
 /// mailbox.
-pub(crate) fn report_undelivered(problem: &DeliveryProblem) {
+pub(crate) fn report_undelivered(problem: &DeliveryProblem, sent_at: Option<&str>) {
     let scope = scope();
     let text = problem.to_string();
     scope.on_event(&node::name(), PeerEvent::Note(&text));
 
     if problem.is_loss() && !scope.has_ended() {
-        let lost = LostError::new(LostErrorKind::Error, &text);
+        let lost = LostError::new(LostErrorKind::Error, &text).sent_at(sent_at);
         scope.incidents().add(Incident::Lost(Arc::new(lost)));
     }
+}
+
+/// Warns the calling thread's scope that it has not received a value as it was sent.
+pub(crate) fn report_changed_value(report: ChangeReport) {
+    let message = WarningMessage::ChangedValue(report);
+    scope().incidents().raise_warning(message);
+}
+
+/// Gives the calling test a note, unless it goes on to open the mailbox `unopened`.
+pub(crate) fn report_unopened_mailbox(awaited: &str, unopened: UnopenedMailbox) {
+    let Some(test) = test_scope() else { return };
+
+    let message = WarningMessage::UnopenedMailbox {
+        awaited: awaited.to_owned(),
+        unopened: unopened.to_string(),
+    };
+    let note = PendingWarning::unless(message, move || unopened.has_been_opened_since());
+    test.incidents().add(Incident::PendingWarning(note));
 }
 
 /// Chooses which set of barriers handles the calling thread's wait at the barrier `name`. In a

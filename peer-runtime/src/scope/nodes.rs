@@ -92,8 +92,10 @@ impl Nodes {
         self.0.try_call_all(function, args)
     }
 
-    /// The same as [`call_all`](Self::call_all) with [`.timeout(timeout)`](CallAll::timeout), which
-    /// new code should use.
+    /// Calls `function` on all nodes, and waits at most `timeout` for each.
+    ///
+    /// **Superseded by [`call_all`](Self::call_all).** Add [`.timeout(timeout)`](CallAll::timeout)
+    /// to it, as to any other call.
     ///
     /// # Errors
     /// The same as `call_all`.
@@ -111,8 +113,10 @@ impl Nodes {
         self.call_all(function, args).timeout(timeout)
     }
 
-    /// The same as [`try_call_all`](Self::try_call_all) with
-    /// [`.timeout(timeout)`](TryCallAll::timeout), which new code should use.
+    /// Returns the result or the error of `function` on each node, and waits at most `timeout`.
+    ///
+    /// **Superseded by [`try_call_all`](Self::try_call_all).** Add
+    /// [`.timeout(timeout)`](TryCallAll::timeout) to it, as to any other call.
     #[track_caller]
     pub fn try_call_all_within<F, A, M>(
         &self,

@@ -73,7 +73,9 @@ pub trait PeerSlice: sealed::Peers {
     /// let nodes join the others later, use [`hold_some`](Self::hold_some).
     ///
     /// Keep the handles in a variable. Discarding them drops the objects, and is a
-    /// [warning](crate::Warning::Object).
+    /// [warning](crate::Warning::Object). They count as discarded if the test drops them within 1
+    /// ms and without a call in between, and then goes on. The results of `try_hold_all` may be
+    /// discarded.
     ///
     /// ```test_harness
     /// use peer::prelude::*;

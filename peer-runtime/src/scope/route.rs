@@ -50,7 +50,7 @@ pub(crate) fn send_to_peer(
 
     // A failed send is recorded with the peer, so the caller has nothing to report.
     if let Err(error) = send::encoded_message(peer, message) {
-        lost_errors::record_unsent(peer, &error);
+        lost_errors::record_unsent(peer, &error, message.sent_at.as_deref());
     }
     Some(Ok(()))
 }

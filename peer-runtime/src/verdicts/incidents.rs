@@ -187,6 +187,12 @@ impl Incidents {
             return;
         }
 
+        // The repetitions of a note would displace the warnings of its kind when the list is
+        // pruned.
+        if list.has_same_note(&incident) {
+            return;
+        }
+
         // A panic can reach the test as the error of a call before its printed report is read.
         if let Incident::Printed(printed) = &incident {
             list.apply_early_receipt(printed);
@@ -626,6 +632,18 @@ impl IncidentList {
         } else {
             self.judge_entry(entry, context, IncidentPolicy::default())
         }
+    }
+
+    /// Whether `incident` is a note about a call or a receive that the list has already.
+    fn has_same_note(&self, incident: &Incident) -> bool {
+        let Incident::PendingWarning(note) = incident else {
+            return false;
+        };
+        let is_same = |entry: &IncidentEntry| match &entry.incident {
+            Incident::PendingWarning(known) => known.message() == note.message(),
+            _ => false,
+        };
+        note.message().is_note_about_traffic() && self.entries.iter().any(is_same)
     }
 
     /// Removes the silent entries that cannot explain a failure, and the middle of each long series

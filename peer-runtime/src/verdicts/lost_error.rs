@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use peer_base::text::{sanitize, truncate};
 use peer_base::util::mutex::Mutex;
+use peer_node::api::mailbox::with_sent_at;
 
 use crate::options::Crashes;
 
@@ -60,6 +61,12 @@ impl LostError {
             crashes: None,
             receipt,
         }
+    }
+
+    /// Adds the source location of the `cast` or the `send`, if that is known.
+    pub(crate) fn sent_at(mut self, location: Option<&str>) -> Self {
+        self.text = with_sent_at(&self.text, location.map(sanitize::text).as_deref());
+        self
     }
 
     pub fn receipt(&self) -> ErrorReceipt {

@@ -17,8 +17,10 @@ use std::time::Duration;
 
 use peer_base::os::exit_reason;
 use peer_base::util::timeouts::format_duration;
+use peer_node::protocol::wire::change_report::ChangeReport;
 
 use super::call_warning::{CallWarning, ObjectWarning};
+use super::lost_error::one_line;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WarningMessage {
@@ -146,6 +148,10 @@ pub enum WarningMessage {
     Call(CallWarning),
     /// An object has ended earlier or later than the test's code suggests.
     Object(ObjectWarning),
+    /// A value has not arrived as it was sent.
+    ChangedValue(ChangeReport),
+    /// A receive from the mailbox `awaited` has timed out. `unopened` describes another mailbox.
+    UnopenedMailbox { awaited: String, unopened: String },
 }
 
 impl WarningMessage {
@@ -154,7 +160,16 @@ impl WarningMessage {
         matches!(
             self,
             Self::ClockNote(_) | Self::HistoryNote(_) | Self::RequestsTookTurns(_)
-        )
+        ) || self.is_note_about_traffic()
+    }
+
+    /// Whether this is a note that each call or receive of a loop can repeat.
+    pub(super) fn is_note_about_traffic(&self) -> bool {
+        match self {
+            Self::ChangedValue(report) => !report.is_mistake,
+            Self::UnopenedMailbox { .. } => true,
+            _ => false,
+        }
     }
 
     /// The name of the node, if the warning is about its end, or a crash that it may have had.
@@ -472,6 +487,10 @@ impl fmt::Display for WarningMessage {
             Self::UnclearAnswer { wait, answer } => write!(f, "{wait} accepted {answer}"),
             Self::Call(warning) => warning.fmt(f),
             Self::Object(warning) => warning.fmt(f),
+            Self::ChangedValue(report) => f.write_str(&one_line(&report.text)),
+            Self::UnopenedMailbox { awaited, unopened } => f.write_str(&one_line(&format!(
+                "a receive from the mailbox `{awaited}` timed out, but {unopened}"
+            ))),
         }
     }
 }

@@ -127,7 +127,7 @@ pub enum Warning {
     /// Where `peer` cannot tell whether that matters, the line begins with `note (clock)`, and
     /// fails no strict test.
     Clock,
-    /// No code of the test received an error, or a message was lost:
+    /// No code of the test received an error, or a message or a part of a value was lost:
     /// - A cast could not run, or its function returned an `Err`.
     /// - A call failed or returned an `Err` after its time-out, or its future was dropped without
     ///   the result.
@@ -136,6 +136,20 @@ pub enum Warning {
     /// - A message could not be encoded, exceeded `frame_limit`, was replaced in a full mailbox, or
     ///   went to a test that was over.
     /// - A cast or a message went to a node that was booting, or that had gone down by itself.
+    /// - A field of an argument, a result or a message [has changed](crate::Peer::call) on its way.
+    ///
+    /// The line begins with `note (lost)`, and fails no strict test, if the change of a value may
+    /// be intended. So does the line about a receive that timed out while a message waited for a
+    /// mailbox that the test never opened.
+    ///
+    /// A spawned call warns only with tokio 1.41 or newer. There is no warning if a detached
+    /// `async` block returns or ignores the error, unless the call has panicked. So write
+    /// `tokio::spawn(node.call(..))`, or use `cast`. Nor is there one if the function of a spawned
+    /// call returns an `Err` of another type than that of `peer::Result`. In both cases, the report
+    /// still shows the error if the test fails.
+    ///
+    /// If a node that several tests share loses an error, the warning applies to all tests that are
+    /// running at that time, whichever of them has caused it.
     ///
     /// A node causes no such warning once the test has killed or stopped it, or sent it a signal
     /// other than SIGHUP, SIGUSR1 and SIGUSR2. Neither does a call that `eventually` or a history
@@ -153,13 +167,15 @@ pub enum Warning {
     ///   or went to a node that runs another executable.
     /// - Another call was refused: its function is unknown, its arguments cannot be sent or do not
     ///   fit, or its object has been released. That is silent if the test asks the error for its
-    ///   `kind`, or calls `is_undef`, `is_badarg`, `is_codec` or `is_too_large`.
+    ///   `kind`, or calls the method for that kind, such as `is_undef`.
     /// - The test has restarted a node, and then used an object from before that. It is silent if
     ///   the test asks the error `is_noconnection`, or goes on with `hold_again`. A request of a
     ///   history warns unless the requests go on with a new object.
     /// - A call was made before the test killed, stopped or restarted its node, but was not awaited
     ///   before that. [`Call::begin`](crate::Call::begin) starts a function that the test can
-    ///   interrupt.
+    ///   interrupt. This warning needs one thread that makes the call and then ends the node. A
+    ///   call inside an `async` block or function is made only when that runs, so it counts as an
+    ///   ordinary call to a node that is down.
     /// - A call timed out before it had begun, because another call was using its object. Or the
     ///   test dropped a call that was waiting behind an abandoned one, or for a destructor.
     /// - A call got no result, just after an abandoned call of the same object or function had
@@ -229,6 +245,7 @@ impl Warning {
             Setup(_) => Self::Setup,
             Call(_) => Self::Call,
             Object(_) => Self::Object,
+            ChangedValue(_) | UnopenedMailbox { .. } => Self::Lost,
         }
     }
 

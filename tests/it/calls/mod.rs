@@ -12,6 +12,7 @@ mod eventually;
 mod everywhere;
 mod find_peer;
 mod large;
+mod lost_locations;
 mod mailboxes;
 mod nested_peers;
 mod never_ran;

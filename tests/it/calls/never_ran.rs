@@ -44,7 +44,7 @@ async fn the_kind_can_be_allowed(nodes: Nodes) {
 #[peer_test]
 fn another_refusal_warns_if_any_error_would_do() {
     assert_warns("misspells_a_name", &["store::opne", "`is_undef()`"]);
-    assert_warns("sends_too_much", &["frame_limit", "`is_too_large()`"]);
+    assert_warns("sends_too_much", &["frame_limit", "`kind()`"]);
     assert_warns("uses_a_released_object", &["has been released"]);
     assert_warns(
         "uses_an_object_from_before_a_restart",

@@ -10,6 +10,8 @@ use peer_node::api::value::{self, ValueError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::shared_function::decode_and_report;
+
 /// A fixture.
 pub(crate) type FixtureValue = Arc<dyn Any + Send + Sync>;
 
@@ -87,7 +89,8 @@ fn decode_fixture<T: Shareable>(bytes: &[u8]) -> Result<Option<FixtureValue>, Va
     if bytes.is_empty() {
         return Ok(None);
     }
-    let UndroppedFixture(fixture) = value::decode::<UndroppedFixture<T>>(bytes)?;
+    let subject = format!("the fixture `{}`", std::any::type_name::<T>());
+    let UndroppedFixture(fixture) = decode_and_report::<UndroppedFixture<T>>(bytes, &subject)?;
     Ok(Some(Arc::new(ManuallyDrop::into_inner(fixture))))
 }
 

@@ -6,8 +6,9 @@ use std::path::{Component, Path, PathBuf};
 use std::pin::Pin;
 use std::time::Duration;
 
-use peer_node::api::value;
+use peer_node::api::value::{self, ValueError, WrittenAs};
 use peer_node::diag::error::{DetailedKind, Error};
+use peer_node::node::changed_values;
 use peer_node::protocol::registry::SourceLocation;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -89,7 +90,8 @@ impl SharedFunction {
     /// Decodes the return value in the `reply` of the process that has run the function.
     fn decode<T: Transferable>(&self, reply: Result<Vec<u8>, Error>) -> Result<T, Error> {
         let bytes = reply?;
-        value::decode(&bytes).map_err(|error| {
+        let subject = format!("the result of the shared function `{}`", self.name);
+        decode_and_report(&bytes, &subject).map_err(|error| {
             self.error(
                 DetailedKind::Codec,
                 format!("its result cannot be decoded: {error}"),
@@ -142,7 +144,20 @@ pub fn encode_argument<T: Serialize>(argument: &T) -> Encoded {
 
 /// Decodes an argument. Generated code calls it.
 pub fn decode_argument<T: Transferable>(bytes: &[u8]) -> Result<T, String> {
-    value::decode(bytes).map_err(|error| format!("an argument cannot be decoded: {error}"))
+    decode_and_report(bytes, "an argument of a shared function")
+        .map_err(|error| format!("an argument cannot be decoded: {error}"))
+}
+
+/// Decodes a value, and warns if it has changed. `subject` names the value in the warning.
+pub(super) fn decode_and_report<T: Transferable>(
+    bytes: &[u8],
+    subject: &str,
+) -> Result<T, ValueError> {
+    let decoded = value::decode_and_compare(bytes, WrittenAs::SameType)?;
+    if let Some(change) = &decoded.change {
+        changed_values::report(subject, change);
+    }
+    Ok(decoded.value)
 }
 
 /// Converts `T`, the return type of a shared function. As with `Returned`, generated code resolves

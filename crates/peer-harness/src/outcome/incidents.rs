@@ -7,7 +7,7 @@ use peer_base::util::sort;
 use peer_report::problem::{Problem, UnnoticedCrash};
 use peer_runtime::Warning;
 use peer_runtime::facade::verdicts::{
-    Incident, JudgedIncident, PrecedingDrop, PrintedCrashKind, VerdictContext,
+    Incident, JudgedIncident, PrecedingDrop, PrintedCrashKind, VerdictContext, WarningMessage,
 };
 
 /// The maximum number of lines for each kind of warning.
@@ -168,6 +168,12 @@ fn is_missing_in_report(judged: &JudgedIncident) -> bool {
         }
         // A peer that a node has started is not among the peers of the report.
         Incident::NestedCrash { .. } => true,
+        // A changed value can explain a failed assertion.
+        Incident::PendingWarning(warning)
+            if matches!(warning.message(), WarningMessage::ChangedValue(_)) =>
+        {
+            true
+        }
         // The report leaves out the exits that may follow from the drop of a server's guard.
         _ if matches!(judged.preceding_drop, Some(PrecedingDrop::Server(_))) => true,
         _ => matches!(

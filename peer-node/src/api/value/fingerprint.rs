@@ -5,17 +5,28 @@
 //! an entry with its key, so the fingerprint changes if two of them exchange their values.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::LazyLock;
 
 use super::error::Result;
 use super::token::{MAX_DEPTH, TokenCursor, ValueToken, tag, too_deep_error};
 
-/// Returns a hash of the value that does not depend on the order of items, entries or fields.
-pub(super) fn fingerprint(bytes: &[u8]) -> Result<u64> {
-    hash_value(&mut TokenCursor { unread: bytes }, 0)
+/// Which order a fingerprint depends on. The order of a map's entries never counts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Order {
+    None,
+    /// That of the fields of each struct.
+    OfFields,
+    /// That of the items of each sequence, and of the bytes of each string.
+    OfItems,
+}
+
+/// Returns a hash of the value with which `bytes` begin.
+pub(super) fn fingerprint(bytes: &[u8], order: Order) -> Result<u64> {
+    hash_value(&mut TokenCursor { unread: bytes }, order, 0)
 }
 
 /// Hashes the next value. `depth` is the number of values that enclose it.
-fn hash_value(input: &mut TokenCursor<'_>, depth: usize) -> Result<u64> {
+fn hash_value(input: &mut TokenCursor<'_>, order: Order, depth: usize) -> Result<u64> {
     if depth > MAX_DEPTH {
         return Err(too_deep_error());
     }
@@ -24,54 +35,59 @@ fn hash_value(input: &mut TokenCursor<'_>, depth: usize) -> Result<u64> {
     let token = input.read_token()?;
     let token_bytes = &start[..start.len() - input.unread.len()];
 
-    let part_count = match token {
-        ValueToken::Seq(count) | ValueToken::Map(count) | ValueToken::Struct { count, .. } => count,
-        ValueToken::Some => 1,
-        ValueToken::Variant { has_value, .. } => usize::from(has_value),
-        // A type may write a `HashMap` as text or as bytes, so their order is ignored, too.
-        ValueToken::Str(_) | ValueToken::Bytes(_) | ValueToken::ByteList(_) => {
+    let is_ordered = match token {
+        ValueToken::Struct { .. } => order == Order::OfFields,
+        ValueToken::Seq(_) => order == Order::OfItems,
+        // A type may write a `HashMap` as text or as bytes.
+        ValueToken::Str(_) | ValueToken::Bytes(_) | ValueToken::ByteList(_)
+            if order != Order::OfItems =>
+        {
             return Ok(hash_in_any_order(token_bytes));
         }
-        _ => 0,
+        _ => false,
     };
 
     let mut sum = 0_u64;
-    for _ in 0..part_count {
-        let part = match token {
-            ValueToken::Map(_) => hash_entry(input, depth + 1)?,
-            ValueToken::Struct { .. } => hash_field(input, depth + 1)?,
-            _ => hash_value(input, depth + 1)?,
+    for position in 0..token.part_count() {
+        let mut part = match token {
+            ValueToken::Map(_) => hash_entry(input, order, depth + 1)?,
+            ValueToken::Struct { .. } => hash_field(input, order, depth + 1)?,
+            _ => hash_value(input, order, depth + 1)?,
         };
+        if is_ordered {
+            part = hash((position, part));
+        }
         sum = sum.wrapping_add(part);
     }
     Ok(hash((token_bytes, sum)))
 }
 
-fn hash_entry(input: &mut TokenCursor<'_>, depth: usize) -> Result<u64> {
-    let key = hash_value(input, depth)?;
-    let value = hash_value(input, depth)?;
+fn hash_entry(input: &mut TokenCursor<'_>, order: Order, depth: usize) -> Result<u64> {
+    let key = hash_value(input, order, depth)?;
+    let value = hash_value(input, order, depth)?;
     Ok(hash((key, value)))
 }
 
-fn hash_field(input: &mut TokenCursor<'_>, depth: usize) -> Result<u64> {
-    let Some(name) = input.read_field_name()? else {
-        return Ok(hash(tag::SKIPPED));
-    };
-    let value = hash_value(input, depth)?;
+fn hash_field(input: &mut TokenCursor<'_>, order: Order, depth: usize) -> Result<u64> {
+    let name = input.read_str()?;
+    if input.skip_placeholder() {
+        return Ok(hash((name, tag::SKIPPED)));
+    }
+    let value = hash_value(input, order, depth)?;
     Ok(hash((name, value)))
 }
 
-/// Hashes sums of the bytes. Sorting them would be exact, but is slow for a large value in an
-/// unoptimized build.
+/// Gives the same hash only to permutations of `bytes`, by adding a random number for each byte.
+/// Sorting them would be slow for a large value in an unoptimized build.
 fn hash_in_any_order(bytes: &[u8]) -> u64 {
-    let mut sum = 0;
-    let mut sum_of_squares = 0;
+    static NUMBERS: LazyLock<[u64; 256]> = LazyLock::new(|| std::array::from_fn(hash));
+
+    let numbers = &*NUMBERS;
+    let mut sum = 0_u64;
     for byte in bytes {
-        let byte = u64::from(*byte);
-        sum += byte;
-        sum_of_squares += byte * byte;
+        sum = sum.wrapping_add(numbers[usize::from(*byte)]);
     }
-    hash((bytes.len(), sum, sum_of_squares))
+    hash(sum)
 }
 
 fn hash(value: impl Hash) -> u64 {

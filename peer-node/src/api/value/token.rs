@@ -21,6 +21,9 @@ use super::error::{Result, ValueError};
 /// unoptimized build within the 2 MiB of a thread's stack.
 pub const MAX_DEPTH: usize = 512;
 
+/// The length of the token of a sequence, a map or a struct: its tag and its count.
+pub(super) const COMPOUND_HEADER_BYTES: usize = 1 + size_of::<u32>();
+
 pub(super) fn too_deep_error() -> ValueError {
     ValueError::new(format_args!(
         "the value is nested more than {MAX_DEPTH} levels deep"
@@ -96,6 +99,18 @@ pub(super) enum ValueToken<'de> {
     },
 }
 
+impl ValueToken<'_> {
+    /// Returns how many items, entries, fields or other values follow this token as its parts.
+    pub(super) fn part_count(self) -> usize {
+        match self {
+            Self::Seq(count) | Self::Map(count) | Self::Struct { count, .. } => count,
+            Self::Some => 1,
+            Self::Variant { has_value, .. } => usize::from(has_value),
+            _ => 0,
+        }
+    }
+}
+
 /// Reads the tokens of an encoded value, one after another.
 #[derive(Clone, Copy)]
 pub(super) struct TokenCursor<'de> {
@@ -155,11 +170,19 @@ impl<'de> TokenCursor<'de> {
     /// out, which has no value.
     pub(super) fn read_field_name(&mut self) -> Result<Option<&'de str>> {
         let name = self.read_str()?;
-        if let [tag::SKIPPED, rest @ ..] = self.unread {
-            self.unread = rest;
+        if self.skip_placeholder() {
             return Ok(None);
         }
         Ok(Some(name))
+    }
+
+    /// Passes over what stands for the value of a field that was left out, if that comes next.
+    pub(super) fn skip_placeholder(&mut self) -> bool {
+        let [tag::SKIPPED, rest @ ..] = self.unread else {
+            return false;
+        };
+        self.unread = rest;
+        true
     }
 
     /// Whether the next field is the one that `#[serde(tag)]` adds to the struct `name`. The value
@@ -235,7 +258,7 @@ impl<'de> TokenCursor<'de> {
         }
     }
 
-    fn read_str(&mut self) -> Result<&'de str> {
+    pub(super) fn read_str(&mut self) -> Result<&'de str> {
         std::str::from_utf8(self.read_bytes()?).map_err(|_| damaged_error())
     }
 }

@@ -20,8 +20,8 @@ use crate::api::codec::Encoding;
 use crate::diag::panic::{self, PanicOutput};
 use crate::distribution::{self, RpcCall, RpcHandler, RpcOutcome, RpcResponder};
 use crate::node::async_call::AsyncCall;
-use crate::node::async_runtime;
 use crate::node::runtime::{self, MAX_HEADER_BYTES, NodeRuntime};
+use crate::node::{async_runtime, changed_values};
 use crate::protocol::link::blocking::QueueLevel;
 use crate::protocol::registry::{
     self, BoxedCallFuture, EncodedCall, Handler, RefusedCall, RemoteFunction,
@@ -218,6 +218,8 @@ fn invoke_handler(
         encoding: Encoding::Term,
         arguments,
         out: Vec::new(),
+        function,
+        report_change: changed_values::report_in_arguments,
     };
     let result = catch_unwind(AssertUnwindSafe(|| match &definition.handler {
         Handler::Sync(handler) => handler(request).map(CallProgress::Returned),

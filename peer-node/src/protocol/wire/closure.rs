@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard};
 
 use super::refusal::CallResult;
+use crate::api::value::ValueChange;
 
 /// The number by which an origin names an object that it keeps in a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -38,10 +39,22 @@ pub enum ClosureCode {
     Object(ObjectId, ObjectCode),
 }
 
+/// Tells the origin that an argument of the function with this name has changed.
+pub(crate) type ReportChange = fn(&str, &ValueChange);
+
 /// The encoded arguments of a closure.
 #[derive(Debug)]
+pub(crate) struct ClosureArguments {
+    pub(crate) bytes: Vec<u8>,
+    /// The name of the closure in reports.
+    pub(crate) function: String,
+    pub(crate) report_change: ReportChange,
+}
+
+/// What the node passes to the code of a closure.
+#[derive(Debug)]
 pub struct ClosureRequest {
-    pub(crate) arguments: Vec<u8>,
+    pub(crate) arguments: ClosureArguments,
     /// The buffer to which the result is appended.
     pub(crate) out: Vec<u8>,
 }

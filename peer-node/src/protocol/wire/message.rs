@@ -18,7 +18,7 @@ use super::frame;
 pub use super::refusal::CallRefusal;
 use crate::api::barrier::{BarrierMembers, BarrierOutcome};
 use crate::api::codec::{self, Encoding, InvalidPostcard};
-use crate::api::mailbox::MessageTarget;
+use crate::api::mailbox::{MailboxMessage, MessageTarget};
 use crate::diag::panic::RemotePanic;
 
 /// The payload of a message that consists only of its header.
@@ -212,7 +212,8 @@ pub enum ToPeer<'a> {
     /// change.
     Closure {
         seq: u64,
-        is_cast: bool,
+        /// The source location of a cast, or `None` for a call.
+        cast_at: Option<String>,
         name: &'a str,
         code: ClosureCode,
     },
@@ -225,6 +226,62 @@ pub enum ToPeer<'a> {
     Cancel { seq: u64, id: ObjectId },
     /// Like `AwaitLocations`, for the last cancelled call of each function.
     CancelledLocations { seq: u64 },
+    /// Like `Cast`, with the source location of the cast.
+    LocatedCast {
+        #[serde(borrow)]
+        function: FunctionRef<'a>,
+        cast_at: String,
+    },
+    /// Like `Message`, with the source location of the `send`.
+    LocatedMessage(#[serde(borrow)] LocatedMessage<'a>),
+}
+
+/// The header of a mailbox message between two processes of the same build.
+#[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
+pub struct LocatedMessage<'a> {
+    pub to: MessageTarget,
+    pub type_name: &'a str,
+    pub encoding: Encoding,
+    pub sent_at: &'a str,
+}
+
+impl<'a> LocatedMessage<'a> {
+    /// Returns `None` if the location is unknown, or if the message is for an Erlang process.
+    fn of(message: &'a MailboxMessage) -> Option<Self> {
+        if matches!(message.to, MessageTarget::Term(_)) {
+            return None;
+        }
+        Some(Self {
+            to: message.to.clone(),
+            type_name: &message.type_name,
+            encoding: message.encoding,
+            sent_at: message.sent_at.as_deref()?,
+        })
+    }
+
+    pub fn with_payload(self, payload: &[u8]) -> MailboxMessage {
+        MailboxMessage {
+            to: self.to,
+            type_name: self.type_name.to_owned(),
+            encoding: self.encoding,
+            payload: payload.to_vec(),
+            sent_at: Some(self.sent_at.to_owned()),
+        }
+    }
+}
+
+impl<'a> ToPeer<'a> {
+    /// Returns the header of `message`. Only a peer of the same build gets its source location.
+    pub fn for_message(message: &'a MailboxMessage, is_same_build: bool) -> Self {
+        if is_same_build && let Some(located) = LocatedMessage::of(message) {
+            return Self::LocatedMessage(located);
+        }
+        Self::Message {
+            to: message.to.clone(),
+            type_name: &message.type_name,
+            encoding: message.encoding,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
@@ -282,6 +339,22 @@ pub enum ToOrigin<'a> {
     Begun { seq: u64 },
     /// The node has dropped the future of the call `seq`, which thus gets no reply.
     Cancelled { seq: u64 },
+    /// Like `Message`, with the source location of the `send`.
+    LocatedMessage(#[serde(borrow)] LocatedMessage<'a>),
+}
+
+impl<'a> ToOrigin<'a> {
+    /// Returns the header of `message`. Only an origin of the same build gets its source location.
+    pub(crate) fn for_message(message: &'a MailboxMessage, is_same_build: bool) -> Self {
+        if is_same_build && let Some(located) = LocatedMessage::of(message) {
+            return Self::LocatedMessage(located);
+        }
+        Self::Message {
+            to: message.to.clone(),
+            type_name: &message.type_name,
+            encoding: message.encoding,
+        }
+    }
 }
 
 /// The error for a frame that does not contain a valid message.

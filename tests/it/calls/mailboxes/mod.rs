@@ -3,5 +3,6 @@
 mod catch_up;
 mod groups;
 mod messages;
+mod misspelled;
 mod traffic;
 mod undeliverable;

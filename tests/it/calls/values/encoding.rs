@@ -6,7 +6,8 @@ use std::fmt::{self, Debug};
 
 use peer::peer_test;
 use peer_node::api::value::{
-    decode, decode_by_name, decode_same_type, describe, encode, is_negative,
+    ValueError, WrittenAs, decode, decode_and_compare, decode_by_name, decode_same_type, describe,
+    encode, is_negative,
 };
 use serde::de::{DeserializeOwned, Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -23,18 +24,32 @@ use super::samples::{Status, case, present};
 fn assert_arrives<T: Serialize + DeserializeOwned + Debug>(sent: T) {
     let bytes = encode(&sent).unwrap();
     assert_same(&decode(&bytes).unwrap(), &sent);
-    assert_same(&decode_same_type(&bytes).unwrap(), &sent);
+    assert_same(&decode_message(&bytes).unwrap(), &sent);
+
+    let in_call = decode_and_compare::<T>(&bytes, WrittenAs::SameType).unwrap();
+    assert_eq!(in_call.change, None, "{sent:?}");
 }
 
 #[track_caller]
 fn assert_arrives_by_name<T: Serialize + DeserializeOwned + Debug>(sent: T) {
     let arrived = converted(&sent).unwrap_or_else(|error| panic!("{sent:?}: {error}"));
     assert_same(&arrived, &sent);
+
+    let in_result = decode_by_name::<T>(&encode(&sent).unwrap()).unwrap();
+    assert_eq!(in_result.change, None, "{sent:?}");
     assert_arrives(sent);
 }
 
 fn converted<T: DeserializeOwned>(sent: impl Serialize) -> Result<T, String> {
-    decode_by_name(&encode(&sent).unwrap()).map_err(|error| error.to_string())
+    decode_result(&encode(&sent).unwrap()).map_err(|error| error.to_string())
+}
+
+fn decode_result<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueError> {
+    decode_by_name(bytes).map(|decoded| decoded.value)
+}
+
+fn decode_message<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueError> {
+    decode_same_type(bytes).map(|decoded| decoded.value)
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -202,7 +217,7 @@ fn what_a_type_does_not_read_never_becomes_its_neighbour() {
     let login = Login {
         token: "secret".to_owned(),
     };
-    let arrived: Login = decode_same_type(&encode(&login).unwrap()).unwrap();
+    let arrived: Login = decode_message(&encode(&login).unwrap()).unwrap();
     assert_eq!(arrived.token, "");
 
     assert_arrives(State::Shared);
@@ -216,7 +231,7 @@ fn what_a_type_does_not_read_never_becomes_its_neighbour() {
         secret: 3,
     };
     let bytes = encode(&user).unwrap();
-    for decoder in [decode::<User>, decode_same_type] {
+    for decoder in [decode::<User>, decode_message] {
         let arrived = decoder(&bytes).unwrap();
         assert_eq!(arrived.id, 0, "it is not read");
         assert_eq!(arrived.age, 2);
@@ -323,7 +338,7 @@ fn a_refused_value_does_not_become_none() {
     }
 
     let bytes = encode(&Some(Required(None))).unwrap();
-    for decoder in [decode::<Option<Required>>, decode_by_name, decode_same_type] {
+    for decoder in [decode::<Option<Required>>, decode_result, decode_message] {
         assert_eq!(decoder(&bytes).unwrap_err().to_string(), "must be set");
     }
 }

@@ -7,8 +7,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use support::says;
 
+mod changes;
 mod encoding;
 mod samples;
+mod warnings;
 
 use samples::{Case, Status, case};
 

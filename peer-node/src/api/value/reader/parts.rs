@@ -13,6 +13,8 @@ use serde::{Deserialize, Deserializer};
 
 use super::{Ambiguities, ValueReader};
 use crate::api::value::error::{Result, ValueError};
+use crate::api::value::sightings::UnknownVariant;
+use crate::api::value::spelling::is_similar;
 use crate::api::value::token::{MAX_DEPTH, ValueToken, damaged_error, tag, too_deep_error};
 
 /// The names of the fields or the variants that a type reads.
@@ -115,6 +117,7 @@ impl<'a, 'de> CompoundReader<'a, 'de> {
                 CompoundLayout::Variant(name) => Some(ValueToken::Str(name)),
                 CompoundLayout::Fields => {
                     let Some(name) = self.reader.input.read_field_name()? else {
+                        self.reader.sightings.has_left_out_field = true;
                         continue;
                     };
                     Some(ValueToken::Str(name))
@@ -132,6 +135,12 @@ impl<'a, 'de> CompoundReader<'a, 'de> {
                     };
                     if is_at_other_position(name, position, fields) {
                         self.reader.ambiguities.may_be_shifted = true;
+                    }
+                    if let Some(&field) = fields.get(position)
+                        && field != name
+                        && !is_similar(field, name)
+                    {
+                        self.record_guess();
                     }
                     None
                 }
@@ -161,10 +170,17 @@ impl<'a, 'de> CompoundReader<'a, 'de> {
         if self.count != fields.len() {
             self.reader.ambiguities.may_be_shifted = true;
         }
+        self.record_guess();
         ValueToken::Unsigned {
             value: position as u128,
             tag: tag::U64,
         }
+    }
+
+    /// Records that only its position identifies the field whose value comes next.
+    fn record_guess(&mut self) {
+        let place = self.reader.input.unread.len();
+        self.reader.sightings.guessed_field.get_or_insert(place);
     }
 }
 
@@ -239,7 +255,7 @@ impl<'a, 'de> VariantReader<'a, 'de> {
                 let identifier = if reader.is_by_position() {
                     identify_by_position(index, name, variants, &mut reader.ambiguities)
                 } else {
-                    identify_by_name(index, name, variants, &mut reader.ambiguities)
+                    identify_by_name(name, variants, &mut reader.ambiguities)
                 };
                 (identifier, has_value)
             }
@@ -257,6 +273,13 @@ impl<'a, 'de> VariantReader<'a, 'de> {
             _ => return Ok(None),
         };
 
+        // The name of a written variant has been looked up already, which suffices if it is known.
+        let may_be_unknown =
+            reader.ambiguities.has_unknown_name || !matches!(token, ValueToken::Variant { .. });
+        if may_be_unknown && let ValueToken::Str(name) = identifier {
+            record_if_unknown(reader, name, variants);
+        }
+
         reader.pending = Some(identifier);
         // Even if the enum is the key of a map, the reader must not convert its parts like JSON
         // keys.
@@ -273,6 +296,22 @@ impl<'a, 'de> VariantReader<'a, 'de> {
         }
         self.reader.nested(read)
     }
+}
+
+/// Records a variant that the type does not declare. If the type accepts it nevertheless, as with
+/// `#[serde(other)]`, the name is lost. A type without any declared names has its own way.
+fn record_if_unknown(reader: &mut ValueReader<'_>, name: &str, variants: ExpectedNames) {
+    if variants.is_empty() || variants.contains(&name) {
+        return;
+    }
+
+    reader.ambiguities.has_unknown_name = true;
+    let place = reader.input.unread.len();
+    let unknown = &mut reader.sightings.unknown_variant;
+    unknown.get_or_insert_with(|| UnknownVariant {
+        place,
+        name: name.to_owned(),
+    });
 }
 
 /// Identifies a written variant by its index, unless the reading type has its name elsewhere.
@@ -300,34 +339,20 @@ fn identify_by_position<'de>(
 
 /// Identifies a written variant by its name, and records if that name cannot select the variant.
 fn identify_by_name<'de>(
-    index: u32,
     name: &'de str,
     variants: ExpectedNames,
     ambiguities: &mut Ambiguities,
 ) -> ValueToken<'de> {
-    let index = index as usize;
-    let selects_variant = if variants.get(index) == Some(&name) {
-        // `rename_all` can give two variants the same name, which then selects the earlier one.
-        !variants[..index].contains(&name)
-    } else {
-        variants.contains(&name)
+    // `rename_all` or an alias can give two variants the same name, which selects the earlier one.
+    let selects_variant = match variants.iter().position(|variant| *variant == name) {
+        Some(first) => !variants[first + 1..].contains(&name),
+        None => false,
     };
 
     if !selects_variant {
         ambiguities.has_unknown_name = true;
     }
     ValueToken::Str(name)
-}
-
-/// Whether `rename_all` could turn one name into the other.
-fn is_similar(name: &str, other: &str) -> bool {
-    normalized_letters(name).eq(normalized_letters(other))
-}
-
-fn normalized_letters(name: &str) -> impl Iterator<Item = char> {
-    name.chars()
-        .filter(|letter| letter.is_alphanumeric())
-        .map(|letter| letter.to_ascii_lowercase())
 }
 
 impl<'de> EnumAccess<'de> for VariantReader<'_, 'de> {
