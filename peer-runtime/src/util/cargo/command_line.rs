@@ -1,5 +1,7 @@
 //! The syntax of cargo's command line: flags, the subcommand, and the expansion of aliases.
 
+use std::process::Command;
+
 use peer_base::util::setting;
 
 use super::directories::path_from_env;
@@ -102,67 +104,90 @@ fn expand_aliases(
     None
 }
 
-/// Returns the words that the alias `name` stands for, from the environment or from `cargo --list`.
+/// Returns the words that the alias `name` stands for, from the environment or from cargo.
 fn look_up_alias(name: &str, runner: &RunnerInvocation) -> Option<Vec<String>> {
     let variable = format!("CARGO_ALIAS_{}", name.to_uppercase().replace('-', "_"));
     if let Some(expansion) = setting::read_text(&variable) {
-        return Some(expansion.split_whitespace().map(str::to_owned).collect());
+        return Some(split_words(&expansion));
     }
 
     let directory = runner
         .directory
         .clone()
         .or_else(|| path_from_env("CARGO_MANIFEST_DIR"))?;
-    let run_cargo = |args: &[&str]| {
-        let mut cargo = runner.cargo_command(&directory);
-        query::capture_stdout(cargo.args(args), BUILD_QUERY_TIMEOUT)
-    };
+    read_alias_array(name, runner.cargo_command(&directory))
+        .or_else(|| read_listed_alias(name, runner.cargo_command(&directory)))
+}
 
-    let commands = run_cargo(&["--list"])?;
+/// Reads an alias that the configuration has as an array, whose words may contain spaces.
+///
+/// Only the unstable command `cargo config` shows where each word ends. `RUSTC_BOOTSTRAP` unlocks
+/// it, and reaches no build.
+fn read_alias_array(name: &str, mut cargo: Command) -> Option<Vec<String>> {
+    cargo
+        .env("RUSTC_BOOTSTRAP", "1")
+        .args(["-Zunstable-options", "config", "get", "--format=json-value"])
+        .arg(format!("alias.{name}"));
+    let json = query::capture_stdout(&mut cargo, BUILD_QUERY_TIMEOUT)?;
+
+    let mut unescape_buffer = vec![0; json.len()];
+    let (words, _) = serde_json_core::from_str_escaped(&json, &mut unescape_buffer).ok()?;
+    Some(words)
+}
+
+/// Reads an alias from `cargo --list`, which also has the built-in ones, but quotes no word.
+fn read_listed_alias(name: &str, mut cargo: Command) -> Option<Vec<String>> {
+    let commands = query::capture_stdout(cargo.arg("--list"), BUILD_QUERY_TIMEOUT)?;
     let (_, expansion) = commands
         .lines()
         .filter_map(|line| line.split_once(" alias: "))
         .find(|(alias, _)| alias.trim() == name)?;
-
-    // Cargo prints its version only if it accepts the value of `--config`.
-    let is_valid_config = |value: &str| {
-        run_cargo(&["--config", value, "version"]).is_some_and(|version| !version.is_empty())
-    };
-    Some(split_alias(expansion, is_valid_config))
+    Some(split_words(expansion))
 }
 
-/// Splits the expansion of an alias into its words.
-///
-/// `cargo --list` joins the words with spaces, and does not quote them. A value of `--config` may
-/// contain spaces, so further pieces are added to it until it is valid.
-fn split_alias(expansion: &str, is_valid_config: impl Fn(&str) -> bool) -> Vec<String> {
-    let mut words = Vec::new();
-    let mut pieces = expansion.split(' ');
-
-    while let Some(piece) = pieces.next() {
-        match CargoFlag::parse(piece) {
-            Some(flag) if flag.name == "config" => {
-                let mut value = flag.take_value(&mut pieces).to_owned();
-                while !is_valid_config(&value) {
-                    let Some(next) = pieces.next() else {
-                        break;
-                    };
-                    value = format!("{value} {next}");
-                }
-                words.push(format!("--config={value}"));
-            }
-            _ => words.push(piece.to_owned()),
-        }
-    }
-    words
+/// Splits an alias that is one string, as cargo does.
+fn split_words(expansion: &str) -> Vec<String> {
+    expansion.split_whitespace().map(str::to_owned).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
+    use peer_base::text::unique_name::random_name;
+
     use super::*;
 
     fn words(line: &str) -> Vec<String> {
         line.split_whitespace().map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn the_words_of_an_alias_keep_their_spaces() {
+        const CONFIG: &str = r#"
+            alias.array = ["test", "--features", "a b", "filter", "--config", 'env.A = "x y"']
+            alias.text = "test --features a b"
+        "#;
+        let directory = std::env::temp_dir().join(random_name("peer-alias"));
+        fs::create_dir_all(directory.join(".cargo")).unwrap();
+        fs::write(directory.join(".cargo/config.toml"), CONFIG).unwrap();
+        let runner = RunnerInvocation {
+            environment: std::env::vars_os().collect(),
+            directory: Some(directory.clone()),
+            ..RunnerInvocation::default()
+        };
+
+        let [array, text, built_in] =
+            ["array", "text", "t"].map(|name| look_up_alias(name, &runner));
+        fs::remove_dir_all(directory).unwrap();
+
+        let config = r#"env.A = "x y""#;
+        assert_eq!(
+            array.unwrap(),
+            ["test", "--features", "a b", "filter", "--config", config]
+        );
+        assert_eq!(text, Some(words("test --features a b")));
+        assert_eq!(built_in, Some(words("test")));
     }
 
     #[test]
