@@ -4,5 +4,6 @@ pub(crate) mod bazel;
 pub(crate) mod bounded_log;
 pub(crate) mod cargo;
 pub(crate) mod files;
+pub(crate) mod process_ancestry;
 #[cfg(test)]
 pub(crate) mod test_files;

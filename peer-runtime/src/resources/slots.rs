@@ -11,7 +11,8 @@
 //! of their slots each, and small tests cannot starve a large test. The kernel decides which
 //! process gets that lock next, regardless of test size or order of arrival.
 //!
-//! A test that holds slots must not wait for more. If all holders did so, they would deadlock.
+//! A test that holds slots must not wait for more. If all holders did so, they would deadlock. For the
+//! same reason, a test in an executable that a holder has started takes slots only if they are free.
 
 use std::fmt;
 use std::io;
@@ -27,6 +28,7 @@ use crate::os;
 use crate::os::lease::{FileLease, LeaseWaitCanceller};
 
 mod budget;
+mod holders;
 mod lock;
 #[cfg(test)]
 mod tests;
@@ -102,7 +104,8 @@ impl SlotPool {
     }
 
     /// Waits for `weight` slots, clamped to between 1 and the budget. If `weight` is
-    /// [`EXCLUSIVE_WEIGHT`], waits for all slots. Returns `None` if the wait is cancelled.
+    /// [`EXCLUSIVE_WEIGHT`], waits for all slots. Returns `None` if the wait is cancelled. Returns no
+    /// slots instead of waiting if an ancestor of this process holds some.
     fn acquire(
         &self,
         weight: u32,
@@ -118,8 +121,14 @@ impl SlotPool {
 
         let started = Instant::now();
         let mut notice_count = 0;
+        let mut is_nested = None;
         // Sends a notice if one is due, and returns the time until the next one.
         let mut before_wait = || {
+            is_nested = is_nested.or_else(|| Some(holders::include_ancestor(&self.slot_files)));
+            if is_nested == Some(true) {
+                return None;
+            }
+
             let due_after = timeouts::next_long_test_notice(notice_count);
             if started.elapsed() >= due_after {
                 notice_count += 1;
@@ -129,15 +138,37 @@ impl SlotPool {
                     total,
                 });
             }
-            timeouts::next_long_test_notice(notice_count).saturating_sub(started.elapsed())
+            Some(timeouts::next_long_test_notice(notice_count).saturating_sub(started.elapsed()))
         };
 
-        let Some(_turn) = lock::acquire(&[&self.turn_file], 1, canceller, &mut before_wait)? else {
+        let held = self.collect(total, wanted, canceller, &mut before_wait)?;
+        if is_nested == Some(true) {
+            return Ok(Some(HeldSlots::default()));
+        }
+        Ok(held)
+    }
+
+    /// Takes the turn, and then `wanted` of the first `total` slots. See [`lock::acquire`].
+    fn collect(
+        &self,
+        total: usize,
+        wanted: usize,
+        canceller: &LeaseWaitCanceller,
+        before_wait: &mut dyn FnMut() -> Option<Duration>,
+    ) -> io::Result<Option<HeldSlots>> {
+        let Some(_turn) = lock::acquire(&[&self.turn_file], 1, canceller, before_wait)? else {
             return Ok(None);
         };
         let slot_files = &self.slot_files[..total];
-        let locks = lock::acquire(slot_files, wanted, canceller, &mut before_wait)?;
-        Ok(locks.map(|locks| HeldSlots { locks }))
+        let Some(locks) = lock::acquire(slot_files, wanted, canceller, before_wait)? else {
+            return Ok(None);
+        };
+
+        if let Some(first) = locks.first() {
+            holders::record(&first.path);
+        }
+        let locks = locks.into_iter().map(|lock| lock.lease).collect();
+        Ok(Some(HeldSlots { locks }))
     }
 }
 

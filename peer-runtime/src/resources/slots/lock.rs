@@ -1,7 +1,7 @@
 //! Collects a number of locks from a list of paths. Each lock is a lease of its path.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use peer_base::util::shortage::Shortage;
@@ -9,6 +9,12 @@ use peer_base::util::shortage::Shortage;
 use crate::os;
 use crate::os::lease::{self, FileLease, LeaseAttempt, LeaseWaitCanceller, LeaseWatch};
 use crate::os::reached_limit;
+
+#[derive(Debug)]
+pub(super) struct HeldLock {
+    pub(super) path: PathBuf,
+    pub(super) lease: FileLease,
+}
 
 /// Returns `None` if the lock is already held.
 pub(super) fn try_acquire(path: &Path) -> io::Result<Option<FileLease>> {
@@ -20,13 +26,14 @@ pub(super) fn try_acquire(path: &Path) -> io::Result<Option<FileLease>> {
 /// Acquires `count` of the locks at `paths`, waiting for other holders to release them if
 /// necessary. Returns `None` if the wait is cancelled.
 ///
-/// `before_wait` is called before each wait, and returns the time limit for that wait.
+/// `before_wait` is called before each wait, and returns the time limit for that wait, or `None` to
+/// cancel it.
 pub(super) fn acquire<P: AsRef<Path>>(
     paths: &[P],
     count: usize,
     canceller: &LeaseWaitCanceller,
-    before_wait: &mut dyn FnMut() -> Duration,
-) -> io::Result<Option<Vec<FileLease>>> {
+    before_wait: &mut dyn FnMut() -> Option<Duration>,
+) -> io::Result<Option<Vec<HeldLock>>> {
     let mut locks = Vec::new();
     let mut watched = Vec::new();
     let mut candidates: Vec<&Path> = paths.iter().map(P::as_ref).collect();
@@ -42,7 +49,10 @@ pub(super) fn acquire<P: AsRef<Path>>(
             }
             let watch = open(path, LeaseWatch::open)?;
             match try_acquire(path)? {
-                Some(lock) => locks.push(lock),
+                Some(lease) => locks.push(HeldLock {
+                    path: path.to_owned(),
+                    lease,
+                }),
                 None => watched.push(WatchedLock { path, watch }),
             }
         }
@@ -50,7 +60,10 @@ pub(super) fn acquire<P: AsRef<Path>>(
             return Ok(Some(locks));
         }
 
-        candidates = wait_for_release(&mut watched, canceller, before_wait())?;
+        let Some(limit) = before_wait() else {
+            return Ok(None);
+        };
+        candidates = wait_for_release(&mut watched, canceller, limit)?;
     }
 }
 

@@ -171,7 +171,7 @@ fn a_slot_is_free_although_its_fifo_is_open() {
     let waiter = thread::spawn(move || {
         let mut before_wait = || {
             let _ = waiting_tx.send(());
-            Duration::MAX
+            Some(Duration::MAX)
         };
         lock::acquire(
             &slots.slot_files[..1],
