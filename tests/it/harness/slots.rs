@@ -7,7 +7,7 @@ use support::budget::{BUDGET, RUNS, budgeted, fill_the_budget, run_together};
 use support::fixtures::suite;
 use support::os::symlink;
 use support::runs::{own_with, stock_with};
-use support::{Folder, run, says};
+use support::{Folder, run, says, under_libtest};
 
 use super::assertions::assert_lacks;
 use super::events::{JSON, assert_verdict};
@@ -137,4 +137,12 @@ fn a_test_that_waits_for_other_runs_says_so() {
         .passed()
         .says(&["test hanging::passes ... ok"]);
     under_libtest.ended().passed().says(&["1 passed"]);
+}
+
+#[peer_test]
+fn a_nested_executable_does_not_wait_for_the_slots_of_its_parent() {
+    let folder = Folder::new();
+    let mut outer = under_libtest!("runs_another_executable");
+    budgeted(&mut outer, &folder.path("")).env("PEER_JOBS", "1");
+    run(&mut outer).passed().says(&["is_nested ... ok"]);
 }

@@ -79,7 +79,8 @@ pub fn permissions(path: &Path) -> u32 {
 }
 
 /// Asserts that a folder contains only the locks of the node budget. They are fifos, which hold no
-/// data, and only their owner can open them.
+/// data, and only their owner can open them. The record of a lock's holder has only that process's
+/// pid and start time.
 #[cfg(unix)] // Needs file modes.
 #[track_caller]
 pub fn assert_has_only_private_locks(folder: &Path) {
@@ -93,6 +94,16 @@ pub fn assert_has_only_private_locks(folder: &Path) {
         let lock = lock.unwrap();
         let name = lock.file_name().into_string().unwrap();
         assert!(name == "turn" || name.starts_with("slot-"), "{name}");
+        if name.ends_with(".holder") {
+            let record = fs::read_to_string(lock.path()).unwrap();
+            let (pid, start_time) = record.split_once(' ').unwrap();
+            // In a container, the namespace follows the pid.
+            let (pid, namespace) = pid.split_once('_').unwrap_or((pid, "0"));
+            assert!(pid.parse::<u32>().is_ok(), "{record}");
+            assert!(u64::from_str_radix(namespace, 16).is_ok(), "{record}");
+            assert!(start_time.parse::<u64>().is_ok(), "{record}");
+            continue;
+        }
         assert!(lock.file_type().unwrap().is_fifo(), "{name}");
         assert_eq!(permissions(&lock.path()), 0o600, "{name}");
     }
