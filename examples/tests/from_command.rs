@@ -2,10 +2,12 @@
 
 use std::process::Command;
 
+use peer::PeerGuard;
 use peer::prelude::*;
 
 struct Server {
-    peer: Peer,
+    // Stops the server when it is dropped. Without a guard, the server ends with its test.
+    _peer: PeerGuard,
     port: u16,
 }
 
@@ -19,17 +21,11 @@ impl Server {
         let options = StartOptions::from(command)
             .own_dir(true)
             .ready(Ready::Tcp(port));
+        let peer = peer::block_on(ct_peer!(options)).expect("the server starts");
         Self {
-            peer: peer::block_on(ct_peer!(options)).expect("the server starts"),
+            _peer: PeerGuard::new(peer),
             port,
         }
-    }
-}
-
-// Only needed if a server must end before its test does, as with a fixed port.
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = peer::block_on(self.peer.stop());
     }
 }
 

@@ -7,6 +7,7 @@ pub(crate) mod boot;
 pub(crate) mod clock;
 pub(crate) mod comeback;
 pub(crate) mod disk;
+pub(crate) mod guard;
 pub(crate) mod lifecycle;
 pub(crate) mod line_wait;
 pub(crate) mod peer;

@@ -20,7 +20,7 @@ use crate::calls::drop_queue::PendingDrops;
 use crate::options::Signal;
 use crate::os::{self, process_tree};
 use crate::state::address;
-use crate::state::handle::PeerHandle;
+use crate::state::handle::{EndRequester, PeerHandle};
 use crate::state::incarnation::Incarnation;
 use crate::state::lifecycle_state::LifecycleStatus;
 use crate::state::machine::LifecycleRequest;
@@ -34,38 +34,14 @@ impl Peer {
     /// does not wait.
     ///
     /// With [`Shutdown::Close`](crate::Shutdown::Close) it returns at once. Use
-    /// [`gone`](Self::gone) to wait.
+    /// [`gone`](Self::gone) to wait. To stop a peer when a value is dropped, use a
+    /// [`PeerGuard`](crate::PeerGuard).
     ///
     /// # Errors
     /// `is_noproc` if the peer has been stopped, is being stopped, or went down by itself. A crash
     /// still fails the test, even if the test ignores this error.
     pub fn stop(&self) -> Stop {
-        let current = self.prepare_to_end();
-        Stop(Box::pin(async move {
-            current.record_end_attempt("stop");
-            let drops = PendingDrops::before_stop(&*current.owner);
-            let stopped = if drops.is_empty() {
-                request_stop(&current)?
-            } else {
-                // Wait on the I/O thread, so that the stop follows even if this future is dropped.
-                let current = Arc::clone(&current);
-                let request = io_thread::run(async move {
-                    drops.wait().await;
-                    request_stop(&current)
-                });
-                request
-                    .await
-                    .ok_or_else(|| io_thread_ended_error("stop"))??
-            };
-            if stopped.await.is_ok() {
-                return Ok(());
-            }
-
-            // The process exited for another reason first. Wait on the I/O thread, because the
-            // caller may be a thread-local destructor, in which waiting with tokio panics.
-            let error = io_thread::run(async move { wait_for_down_error(&current, "stop").await });
-            Err(error.await.unwrap_or_else(|| io_thread_ended_error("stop")))
-        }))
+        stop_process(self.prepare_to_end(EndRequester::Unknown))
     }
 
     /// Waits until the peer is gone for any reason, and returns that reason. By then the process
@@ -130,26 +106,7 @@ impl Peer {
     /// # Ok(()) }
     /// ```
     pub fn kill(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
-        let current = self.prepare_to_end();
-        async move {
-            current.record_end_attempt("kill");
-            current.observe(Observation::EndAttempt);
-            check_not_down(&current, "kill")?;
-            let drops = PendingDrops::before_fault(&*current.owner);
-
-            // Run on the I/O thread, because the caller may be a thread-local destructor, in which
-            // waiting with tokio panics.
-            let killed = io_thread::run(async move {
-                drops.wait().await;
-                let is_killed = current.kill("kill").await;
-                if is_killed {
-                    Ok(())
-                } else {
-                    Err(wait_for_down_error(&current, "kill").await)
-                }
-            });
-            killed.await.ok_or_else(|| io_thread_ended_error("kill"))?
-        }
+        kill_process(self.prepare_to_end(EndRequester::Unknown))
     }
 
     /// Simulates a power loss: kills the node as [`kill`](Self::kill) does, and rolls its directory
@@ -241,7 +198,7 @@ impl Peer {
             Signal::Int | Signal::Quit | Signal::Term | Signal::Kill
         );
         let current = if ends_process {
-            let current = self.prepare_to_end();
+            let current = self.prepare_to_end(EndRequester::Unknown);
             current.record_end_attempt("signal");
             current
         } else {
@@ -314,11 +271,62 @@ impl Peer {
 
     /// Returns the current process, after its scope has learned that the caller will end it. The
     /// scope uses that to recognize the guards that a test drops as it returns.
-    fn prepare_to_end(&self) -> Arc<Incarnation> {
+    pub(super) fn prepare_to_end(&self, requester: EndRequester) -> Arc<Incarnation> {
         let current = self.current();
-        self.handle.launch_spec().owner.before_end_request(&current);
+        let owner = &self.handle.launch_spec().owner;
+        owner.before_end_request(&current, requester);
         current
     }
+}
+
+/// Implements [`Peer::stop`].
+pub(super) fn stop_process(current: Arc<Incarnation>) -> Stop {
+    Stop(Box::pin(async move {
+        current.record_end_attempt("stop");
+        let drops = PendingDrops::before_stop(&*current.owner);
+        let stopped = if drops.is_empty() {
+            request_stop(&current)?
+        } else {
+            // Wait on the I/O thread, so that the stop follows even if this future is dropped.
+            let current = Arc::clone(&current);
+            let request = io_thread::run(async move {
+                drops.wait().await;
+                request_stop(&current)
+            });
+            request
+                .await
+                .ok_or_else(|| io_thread_ended_error("stop"))??
+        };
+        if stopped.await.is_ok() {
+            return Ok(());
+        }
+
+        // The process exited for another reason first. Wait on the I/O thread, because the
+        // caller may be a thread-local destructor, in which waiting with tokio panics.
+        let error = io_thread::run(async move { wait_for_down_error(&current, "stop").await });
+        Err(error.await.unwrap_or_else(|| io_thread_ended_error("stop")))
+    }))
+}
+
+/// Implements [`Peer::kill`].
+pub(super) async fn kill_process(current: Arc<Incarnation>) -> Result<(), Error> {
+    current.record_end_attempt("kill");
+    current.observe(Observation::EndAttempt);
+    check_not_down(&current, "kill")?;
+    let drops = PendingDrops::before_fault(&*current.owner);
+
+    // Run on the I/O thread, because the caller may be a thread-local destructor, in which
+    // waiting with tokio panics.
+    let killed = io_thread::run(async move {
+        drops.wait().await;
+        let is_killed = current.kill("kill").await;
+        if is_killed {
+            Ok(())
+        } else {
+            Err(wait_for_down_error(&current, "kill").await)
+        }
+    });
+    killed.await.ok_or_else(|| io_thread_ended_error("kill"))?
 }
 
 /// Asks the control task to stop the peer. The receiver learns when that has succeeded.

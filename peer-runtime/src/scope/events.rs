@@ -20,7 +20,7 @@ use crate::options::StartOptions;
 use crate::os::functions::{callers, name_contains};
 use crate::state::crash_log::CrashLog;
 use crate::state::dropped_object::DroppedObject;
-use crate::state::handle::{OwningScope, PeerHandle};
+use crate::state::handle::{EndRequester, OwningScope, PeerHandle};
 use crate::state::incarnation::Incarnation;
 use crate::state::kept_children::KeptChildren;
 use crate::state::scoped_names::ScopedNames;
@@ -243,12 +243,14 @@ impl OwningScope for Scope {
 
     /// Runs before `peer` is asked to end. If a guard asks in its `Drop`, the test may be returning
     /// an error. So this records the peers, and flushes their output, while they are still intact.
-    fn before_end_request(&self, peer: &Arc<Incarnation>) {
+    fn before_end_request(&self, peer: &Arc<Incarnation>, requester: EndRequester) {
         if !self.is_test() || self.has_ended() {
             return;
         }
 
-        let is_in_destructor = std::thread::panicking() || name_contains(&callers(), DROP_SYMBOLS);
+        let is_in_destructor = requester == EndRequester::Guard
+            || std::thread::panicking()
+            || name_contains(&callers(), DROP_SYMBOLS);
         if is_in_destructor {
             self.on_guard_drop(peer);
             if let Some(hooks) = current::thread_hooks() {

@@ -33,6 +33,15 @@ use crate::resources::ScopeResources;
 use crate::verdicts::fault_allowances::FaultAllowances;
 use crate::verdicts::owner::PeerOwner;
 
+/// The code that asks for the end of a peer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum EndRequester {
+    /// The drop of a [`PeerGuard`](crate::PeerGuard).
+    Guard,
+    /// Any caller of a method of `Peer`, which may be a `Drop` of the user.
+    Unknown,
+}
+
 /// An owner that keeps track of its peers, so that it can stop them.
 pub(crate) trait OwningScope: PeerOwner {
     /// Marks a start as in progress until the returned guard is dropped.
@@ -72,7 +81,7 @@ pub(crate) trait OwningScope: PeerOwner {
     fn make_short_dir(&self, name: &str) -> Result<PathBuf, Error>;
 
     /// Runs on the thread that asks for the end of `peer`, before that request is sent.
-    fn before_end_request(&self, peer: &Arc<Incarnation>);
+    fn before_end_request(&self, peer: &Arc<Incarnation>, requester: EndRequester);
 
     /// Lets the node drop `object`, after the objects that the caller has dropped before. In a
     /// test, that waits until the test has shown that it is not failing.

@@ -20,7 +20,8 @@ use crate::output::crashes::PrintedCrashKind;
 /// the comments of the test. In strict mode under a nemesis, a warning about one of its nodes fails
 /// the test at once, so the workload must already be waiting for an exit that it expects.
 ///
-/// [`Crashes`] has the rules for crashes, guards and peers that several tests share.
+/// [`Crashes`] has the rules for crashes and for peers that several tests share, and
+/// [`PeerGuard`](crate::PeerGuard) those for guards.
 ///
 /// ```
 /// assert_eq!(peer::Warning::Panic.to_string(), "panic");

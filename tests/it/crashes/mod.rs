@@ -13,6 +13,7 @@ mod explanations;
 mod final_status;
 #[cfg(unix)] // Needs Unix programs.
 mod formats;
+mod guards;
 mod healthy;
 mod incident_matrix;
 mod incident_table;
