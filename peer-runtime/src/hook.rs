@@ -100,7 +100,7 @@ impl ProcessExtension for RuntimeExtension {
     }
 
     fn before_halt(&self) {
-        scope::report_crashes_before_halt();
+        scope::report_before_halt();
     }
 
     fn report_undelivered(&self, problem: &DeliveryProblem) {

@@ -60,7 +60,7 @@ pub use end::peer_sync::{
     capture_panic, capture_panic_unless_live, first_unobserved_crash, sync_failing_test,
     sync_with_peers, wait_for_exiting_peers,
 };
-pub(crate) use end::report_to_origin::report_crashes_before_halt;
+pub(crate) use end::report_to_origin::report_before_halt;
 pub use end::root_cleanup::{let_harness_end_root, run_harness_cleanup};
 pub use end::sharing::record_test_without_scope;
 pub use end::stale_handles::describe_stale_handles;

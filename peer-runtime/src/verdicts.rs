@@ -17,6 +17,7 @@ pub(crate) mod incidents;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(crate) mod lost_error;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+pub(crate) mod nested_warning;
 pub(crate) mod observation;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(crate) mod owner;

@@ -38,8 +38,9 @@ use crate::os::crash_notice::{CrashNotice, NoticeJoiner};
 use crate::output::journal::OutputSource;
 use crate::state::exit_detection;
 use crate::state::incarnation::Incarnation;
-use crate::verdicts::incident::NestedPeerCrash;
+use crate::verdicts::incident::{Incident, NestedPeerCrash};
 use crate::verdicts::lost_error::one_line;
+use crate::verdicts::nested_warning::NestedPeerWarning;
 use crate::verdicts::owner::PeerEvent;
 
 /// Maximum number of bytes to read after a peer has exited, in case a child process keeps writing.
@@ -481,6 +482,9 @@ fn handle_message(
         ToOrigin::Message { to, .. } if to.name() == NestedPeerCrash::MAILBOX => {
             record_nested_crashes(peer, payload)?;
         }
+        ToOrigin::Message { to, .. } if to.name() == NestedPeerWarning::MAILBOX => {
+            record_nested_warnings(peer, payload)?;
+        }
         ToOrigin::Message {
             to,
             type_name,
@@ -544,6 +548,19 @@ fn record_nested_crashes(peer: &Incarnation, payload: &[u8]) -> Result<(), Reaso
         unnoticed,
     );
     peer.notify_owner(PeerEvent::VerdictMayChange);
+    Ok(())
+}
+
+/// Records the warnings about the peers that this node has started.
+fn record_nested_warnings(peer: &Incarnation, payload: &[u8]) -> Result<(), Reason> {
+    let warnings: Vec<NestedPeerWarning> = codec::from_postcard(payload).map_err(protocol_error)?;
+    for warning in warnings {
+        peer.incidents().add(Incident::NestedWarning {
+            node: Arc::clone(&peer.identity.name),
+            warning,
+            crashes: peer.identity.options.given.crashes,
+        });
+    }
     Ok(())
 }
 

@@ -13,6 +13,7 @@ use peer_report::facts::leak::Leak;
 use serde::{Deserialize, Serialize};
 
 use super::lost_error::LostError;
+use super::nested_warning::NestedPeerWarning;
 use super::pending_warning::PendingWarning;
 use super::unexpected_exit::UnexpectedExit;
 use super::verdict::{
@@ -40,6 +41,12 @@ pub enum Incident {
         node: Arc<str>,
         started: Instant,
         crash: NestedPeerCrash,
+        crashes: Option<Crashes>,
+    },
+    /// The node `node` has a warning about one of its own peers.
+    NestedWarning {
+        node: Arc<str>,
+        warning: NestedPeerWarning,
         crashes: Option<Crashes>,
     },
     Leak(Leak),
@@ -214,6 +221,12 @@ impl Incident {
                     follows_teardown: follows.teardown,
                 }))
             }
+            Self::NestedWarning {
+                warning, crashes, ..
+            } => judge(IncidentFacts::NestedWarning {
+                kind: warning.kind(),
+                crashes: *crashes,
+            }),
             Self::Lost(lost) => judge(IncidentFacts::Lost {
                 kind: lost.kind,
                 receipt: lost.receipt(),
@@ -238,7 +251,7 @@ impl Incident {
             Self::Exit(exit) => Some(&exit.node),
             Self::Printed(printed) => Some(&printed.node),
             Self::ChildCrash { node, .. } | Self::Leak(Leak { node, .. }) => Some(node),
-            Self::NestedCrash { node, .. } => Some(node),
+            Self::NestedCrash { node, .. } | Self::NestedWarning { node, .. } => Some(node),
             Self::Lost(lost) => lost.node.as_deref(),
             Self::PendingWarning(warning) => warning.message().crashed_node(),
         }
@@ -330,6 +343,9 @@ impl fmt::Display for JudgedIncident {
             } => write!(f, "`{name}`, a child of `{node}`, was {reason}")?,
             Incident::NestedCrash { node, crash, .. } => {
                 write!(f, "among the peers of `{node}`, {}", crash.text)?
+            }
+            Incident::NestedWarning { node, warning, .. } => {
+                write!(f, "among the peers of `{node}`, {}", warning.text)?
             }
             Incident::Leak(leak) => leak.fmt(f)?,
             Incident::Lost(lost) => lost.fmt(f)?,

@@ -663,6 +663,7 @@ impl IncidentList {
                     }
                     Incident::ChildCrash { .. }
                     | Incident::NestedCrash { .. }
+                    | Incident::NestedWarning { .. }
                     | Incident::Leak(_)
                     | Incident::PendingWarning(_) => false,
                 },

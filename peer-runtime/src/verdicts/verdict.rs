@@ -42,6 +42,11 @@ pub(crate) enum IncidentFacts<'a> {
     },
     /// A peer that a node had started crashed, and that node did not notice.
     NestedCrash(NestedCrashFacts<'a>),
+    /// A node has a warning about a peer that it had started. `crashes` is the node's own option.
+    NestedWarning {
+        kind: Warning,
+        crashes: Option<Crashes>,
+    },
     /// An error that may not have reached the test. `crashes` is the peer's own option.
     Lost {
         kind: LostErrorKind,
@@ -284,14 +289,17 @@ pub(crate) fn judge(
 ) -> IncidentJudgement {
     let verdict = match facts {
         IncidentFacts::Exit(mut exit) => {
-            // `follows_teardown` makes the verdict milder, but it is guessed from a stack's symbols
-            // and from timing, on which no strict verdict may depend.
+            // `follows_teardown` makes the verdict milder, but it is guessed from timing and often
+            // from a stack's symbols, on which no strict verdict may depend.
             if policy.is_strict {
                 exit.follows_teardown = false;
             }
             judge_exit(exit, context, exit.peer.crashes.unwrap_or(policy.crashes))
         }
         IncidentFacts::NestedCrash(crash) => judge_nested_crash(crash, context, policy),
+        IncidentFacts::NestedWarning { kind, crashes } => {
+            judge_nested_warning(kind, crashes.unwrap_or(policy.crashes))
+        }
         IncidentFacts::Printed(printed) => {
             judge_printed_crash(printed, context, printed.crashes.unwrap_or(policy.crashes))
         }
@@ -416,6 +424,15 @@ fn judge_nested_crash(
         Crashes::Fail => FAILS,
         Crashes::Report => IncidentJudgement::Warns(WarningReason::Tolerated),
         Crashes::Ignore => IncidentJudgement::Expected,
+    }
+}
+
+/// `Crashes::Ignore` covers the same kinds as it does for the test's own peers.
+fn judge_nested_warning(kind: Warning, crashes: Crashes) -> IncidentJudgement {
+    if crashes == Crashes::Ignore && !matches!(kind, Warning::Sanitizer | Warning::Leak) {
+        IncidentJudgement::Expected
+    } else {
+        IncidentJudgement::Warns(WarningReason::Other(kind))
     }
 }
 

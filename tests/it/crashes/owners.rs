@@ -1,8 +1,8 @@
 //! A policy covers only the peers that its scope owns.
 
 use peer::prelude::*;
-use support::warnings::assert_silent;
-use support::{Harness, Ran, command, root, run, under_libtest};
+use support::warnings::{assert_silent, warnings};
+use support::{Harness, Ran, command, root, run, says, under_libtest};
 
 /// Runs the two subjects of a module at the same time, in strict mode. `way` is `crash` or `panic`.
 fn run_together(module: &str, way: &str) -> Ran {
@@ -50,4 +50,23 @@ fn the_crash_of_a_peer_of_a_node_counts_unless_that_node_reads_it() {
     ran.says(&[&Reason::Exited(3).to_string()]);
 
     assert_silent(run(subject.env("READS_STATUS", "1")));
+}
+
+#[peer_test]
+fn the_warning_about_a_peer_of_a_node_reaches_the_test() {
+    let mut subject = under_libtest!("has_a_node_with_a_warning");
+    subject.env("EXCUSE", "none");
+    let status = Reason::Exited(3).to_string();
+    for (way, evidence) in [("panic", "no quorum"), ("crash", &status)] {
+        let text = run(subject.env("WAY", way)).passed().text();
+        let [warning] = warnings(&text)[..] else {
+            panic!("expected one warning:\n{text}");
+        };
+        says(warning, &[&format!("({way})"), evidence]);
+    }
+
+    run(subject.env("PEER_STRICT", "1")).failed();
+    for excuse in ["test", "option", "node"] {
+        assert_silent(run(subject.env("EXCUSE", excuse)));
+    }
 }

@@ -167,7 +167,7 @@ fn is_missing_in_report(judged: &JudgedIncident) -> bool {
                     .is_some_and(|report| report.kind != PrintedCrashKind::Panic)
         }
         // A peer that a node has started is not among the peers of the report.
-        Incident::NestedCrash { .. } => true,
+        Incident::NestedCrash { .. } | Incident::NestedWarning { .. } => true,
         // The report leaves out the exits that may follow from the drop of a server's guard.
         _ if matches!(judged.preceding_drop, Some(PrecedingDrop::Server(_))) => true,
         _ => matches!(

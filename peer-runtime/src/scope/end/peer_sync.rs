@@ -97,6 +97,11 @@ pub(super) fn wait_for_dying_peers(scope: &Scope) {
     drain_output_and_wait_for_exits(dying, FINAL_EXIT_TIMEOUT);
 }
 
+/// Blocks until the I/O thread has read what the peers of `scope` have printed so far.
+pub(super) fn read_pending_output(scope: &Scope) {
+    drain_output_and_wait_for_exits(scope.peers().running().into_iter(), Duration::ZERO);
+}
+
 /// Blocks until the I/O thread has read the pending output, and then for at most `limit` until
 /// those of `peers` that are exiting are gone. Does nothing without peers.
 fn drain_output_and_wait_for_exits(peers: impl Iterator<Item = Arc<Incarnation>>, limit: Duration) {
