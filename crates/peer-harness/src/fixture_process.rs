@@ -17,6 +17,7 @@ mod evidence;
 mod function;
 mod group;
 mod group_clients;
+mod live_output;
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -62,6 +63,9 @@ pub(crate) fn serve_if_asked(start: &os::BeforeMain, args: &[OsString]) {
         && let Some(run) = parse_run_identity(runner_pid, directory_name)
     {
         crate::bundle::run_directory::join_run(run.leader_pid, run.id);
+    }
+    if args.iter().any(|arg| arg == wire::LIVE_OUTPUT_FLAG) {
+        live_output::enable();
     }
     panic::record_panics(PanicOutput::Capture(scope::capture_panic));
     // When code fails, first catch up with the output and the exits of its peers.

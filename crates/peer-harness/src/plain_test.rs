@@ -35,7 +35,8 @@
 //!   if the failed test has a peer with the same label. The starting test takes all lines of that
 //!   server as its own. Other reports list the server even if their tests did not use it, and may
 //!   show its lines at 0 s.
-//! - A test that hangs gets no source location while its thread computes, until nextest ends it.
+//! - A test that hangs gets no source location while its thread computes, until nextest or
+//!   `PEER_PLAIN_TIMETRAP` ends it.
 //! - The report of a test that nextest terminates needs the feature `harness`.
 
 mod background_panics;
@@ -64,7 +65,8 @@ use peer_runtime::facade::test_run;
 
 use super::declare::{BodyError, TESTS};
 use super::event::RunNote;
-use super::run::shared::used_servers;
+use super::report::LibtestReporter;
+use super::run::shared::{output_follower, used_servers};
 use super::{exit_handler, outcome, report};
 use crate::context::concurrent::{self, RunningTestGuard};
 use crate::context::runner;
@@ -322,6 +324,9 @@ pub(super) fn install_handlers() {
         failure::set_observer(on_failure);
         panic::set_after_print_hook(report::print_postponed);
         failure::set_debug_hook(on_failure_printed);
+        if LibtestReporter::default().is_live() && !runner::is_captured_by_nextest() {
+            output_follower::show_in(report::live_sink());
+        }
     });
 
     // A thread that is panicking cannot change the panic hook.

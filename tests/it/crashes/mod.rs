@@ -4,6 +4,8 @@
 //! from "What fails and what warns", and `operation_matrix` from "What excuses a crash".
 
 mod answers;
+#[cfg(target_os = "linux")] // Needs /proc.
+mod busy_servers;
 mod caveats;
 mod exceptions;
 mod excuses;

@@ -28,6 +28,7 @@ mod options;
 mod panics;
 mod ranks;
 mod rounds;
+mod shared_output;
 mod shuffles;
 mod skips;
 mod slots;

@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use peer_base::diag::libraries::libtest;
 use peer_base::util::setting;
 use peer_runtime::facade::os::functions::has_constant;
+use peer_runtime::facade::os::processes;
+use peer_runtime::facade::test_run::RunIdentity;
 
 static IS_FIXTURE_PROCESS: AtomicBool = AtomicBool::new(false);
 
@@ -32,6 +34,19 @@ pub(crate) fn has_libtest() -> bool {
 /// Whether nextest runs this process.
 pub(crate) fn is_nextest() -> bool {
     std::env::var_os("NEXTEST").is_some()
+}
+
+/// Whether nextest captures the output of this process. It passes `--nocapture` to every test, so
+/// only its own arguments show whether the user has asked for live output.
+pub(crate) fn is_captured_by_nextest() -> bool {
+    if !is_nextest() {
+        return false;
+    }
+
+    let arguments = processes::arguments(RunIdentity::current().leader_pid);
+    !arguments
+        .iter()
+        .any(|argument| argument == b"--no-capture" || argument == b"--nocapture")
 }
 
 /// Whether each test runs in its own process. Older versions of nextest do not set

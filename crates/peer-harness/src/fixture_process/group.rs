@@ -27,6 +27,7 @@ use peer_runtime::facade::test_run::RunIdentity;
 use peer_runtime::facade::verdicts::{IncidentPolicy, VerdictContext};
 
 use super::group_clients::{self, ClientKind, GROUP_SCOPE, GroupProcessEvent};
+use super::live_output;
 use crate::context::selection::TestFilter;
 use crate::declare::{self, Group, Hook};
 use crate::event::{RunEvent, RunEventReceiver, RunNote, event_channel};
@@ -85,6 +86,7 @@ pub(super) fn serve(
         // This process stays to repeat its refusal, and must not keep the groups around it open
         // meanwhile.
         process.close_groups();
+        live_output::flush();
     }
     let last_client = process.serve_until_unused(open_reply, &event_receiver);
     process.finish(last_client)
@@ -160,7 +162,7 @@ impl GroupFixtureProcess<'_> {
                 continue;
             }
 
-            let live_output = None;
+            let live_output = live_output::callback(&self.init.path());
             let is_enclosing = depth + 1 < path.len();
             let opened = if is_enclosing {
                 // This process is a client on behalf of its group, and not of a test.
@@ -366,6 +368,7 @@ impl GroupFixtureProcess<'_> {
     fn finish(&mut self, mut last_client: Option<LastClient>) -> io::Result<()> {
         self.close_groups();
         self.end_remaining_scopes();
+        live_output::flush();
         if let Some(client) = &mut last_client {
             self.drain_events_into(&mut client.reply);
             self.keep_failures_for_retry(&client.request, &mut client.reply);

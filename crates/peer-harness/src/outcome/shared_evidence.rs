@@ -47,7 +47,13 @@ pub(crate) struct SharedEvidence {
 }
 
 impl From<Attempt> for SharedEvidence {
-    fn from(attempt: Attempt) -> Self {
+    fn from(mut attempt: Attempt) -> Self {
+        // A report repeats the lines that were shown live, because another process may have shown
+        // them, among those of other tests.
+        for line in &mut attempt.output {
+            line.is_shown = false;
+        }
+
         let evidence = attempt.evidence.unwrap_or_default();
         Self {
             problem: attempt.problem,

@@ -3,6 +3,7 @@
 
 mod client;
 pub(crate) mod files;
+pub(crate) mod output_follower;
 mod stale_files;
 pub(crate) mod stop_order;
 pub(crate) mod used_servers;

@@ -25,7 +25,7 @@ use super::wire::{
     self, CheckReply, ClientRequest, CloseReply, CloseRequest, FixtureProcessAddress, OpenReply,
     SharedResources,
 };
-use super::{stale_files, stop_order};
+use super::{output_follower, stale_files, stop_order};
 use crate::outcome::SharedEvidence;
 use crate::run::cancel::CancelToken;
 
@@ -72,6 +72,7 @@ impl FixtureProcessClient {
                     _ => not_started(error),
                 })?;
             let has_spawned = child.is_some();
+            output_follower::follow(&address);
 
             // An interrupt ends the wait for the reply.
             let stream_copy = stream.try_clone().map_err(not_started)?;
@@ -311,6 +312,9 @@ fn spawn_fixture_process(
     for identity in [run, RunIdentity::whole_invocation()] {
         args.push(identity.leader_pid.to_string().into());
         args.push(identity.id.clone().into());
+    }
+    if output_follower::is_enabled() {
+        args.push(wire::LIVE_OUTPUT_FLAG.into());
     }
     // It stores the core files of its peers in the directory of this run.
     #[cfg(feature = "harness")]
