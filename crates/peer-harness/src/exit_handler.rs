@@ -9,6 +9,7 @@
 use std::ffi::{c_int, c_void};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::Duration;
 
 use peer_base::os::exit_reason;
 use peer_base::util::mutex::Mutex;
@@ -34,6 +35,10 @@ use crate::run_watcher;
 /// The exit status of a failed run. Libtest uses the same.
 pub(super) const FAILURE_STATUS: u8 = 101;
 
+/// How long the reports and the cleanup after the time-out of a plain test may take. The hung test
+/// may hold a lock that they need, such as that of standard error.
+const TIME_OUT_EXIT_LIMIT: Duration = Duration::from_secs(180);
+
 /// The test name of a note that is about the whole run.
 const NO_TEST: &str = "";
 
@@ -46,6 +51,7 @@ static STATE: ExitState = ExitState {
     running_plain_tests: Mutex::new(Vec::new()),
     has_crash: AtomicBool::new(false),
     has_failed_test: AtomicBool::new(false),
+    has_timed_out: AtomicBool::new(false),
 };
 
 /// What the exit handler knows about this process. No lock covers the whole struct, because any
@@ -63,13 +69,16 @@ struct ExitState {
     /// Closes the groups that are still open under libtest.
     close_groups: OnceLock<fn()>,
     /// The scopes of the plain tests that are running. At process exit, the list is empty unless a
-    /// test has called `exit`.
+    /// test has called `exit` or has timed out.
     running_plain_tests: Mutex<Vec<Scope>>,
     /// Whether a peer has crashed and the crash cannot be attributed to a test. Such a crash fails
     /// the whole run.
     has_crash: AtomicBool,
     /// Whether a test has failed or panicked.
     has_failed_test: AtomicBool,
+    /// Whether the time limit of a plain test ends the run. The running tests have their reports
+    /// then, and none of them has called `exit`.
+    has_timed_out: AtomicBool,
 }
 
 /// Installs the exit handler for a process that runs tests.
@@ -110,8 +119,8 @@ pub(super) fn close_groups_with(close: fn()) {
     STATE.close_groups.get_or_init(|| close);
 }
 
-/// Makes this process exit with a failure status because of a crash. The caller must print the
-/// crash.
+/// Makes this process exit with a failure status because of a crash, or of another problem that
+/// belongs to no test. The caller must print it.
 pub(super) fn fail_run() {
     STATE.has_crash.store(true, Ordering::SeqCst);
 }
@@ -120,6 +129,26 @@ pub(super) fn fail_run() {
 /// exit status.
 pub(super) fn record_test_failure() {
     STATE.has_failed_test.store(true, Ordering::SeqCst);
+}
+
+/// Calls `report_tests`, and then ends the process with a failure, because a plain test has timed
+/// out.
+pub(super) fn exit_after_time_out(report_tests: impl FnOnce()) -> ! {
+    STATE.has_timed_out.store(true, Ordering::SeqCst);
+    record_test_failure();
+    fail_run();
+    io_thread::spawn(async {
+        io_thread::sleep(TIME_OUT_EXIT_LIMIT).await;
+        // The keeper ends all peers.
+        os::exit_now(FAILURE_STATUS.into());
+    });
+
+    report_tests();
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "libtest waits for the thread of the test"
+    )]
+    std::process::exit(FAILURE_STATUS.into());
 }
 
 pub(super) fn register_plain_test(scope: &Scope) {
@@ -180,7 +209,7 @@ extern "C" fn on_exit(requested_status: c_int, _: *mut c_void) {
             threads::run_on_new_thread("peer-exit", move || finish_run(status));
         })
     };
-    if is_early_exit {
+    if is_early_exit && !STATE.has_timed_out.load(Ordering::SeqCst) {
         report::early_exit(running_tests, sink);
     }
 
@@ -210,11 +239,13 @@ fn finish_run(status: c_int) {
     let exits_with_failure = is_failure(status);
     ended_tests::end_returned_tests(exits_with_failure);
 
-    // A plain test is still running only if some thread has called `exit`.
+    // A plain test is still running only if some thread has called `exit`, or after a time-out.
     let unfinished_tests = std::mem::take(&mut *STATE.running_plain_tests.lock());
     for test in &unfinished_tests {
         scope::wait_for_exiting_peers(test);
-        ended_tests::report_unfinished(test);
+        if !STATE.has_timed_out.load(Ordering::SeqCst) {
+            ended_tests::report_unfinished(test);
+        }
     }
 
     let mut remaining = scope::remaining_scopes();

@@ -49,6 +49,7 @@ mod provisional_bundles;
 mod running_test;
 pub(super) mod thread_exit;
 mod thread_lineage;
+mod timetrap;
 
 use std::cell::Cell;
 use std::sync::atomic::Ordering;

@@ -78,8 +78,9 @@ pub(crate) fn defer_during<T>(test: impl FnOnce(&CancelToken) -> T) -> T {
     result
 }
 
-/// Runs between an interrupt and the end of the process.
-fn finish_running_tests() {
+/// Interrupts and reports the running tests. Runs between an interrupt, or the time-out of a plain
+/// test, and the end of the process.
+pub(crate) fn finish_running_tests() {
     CANCEL.interrupt();
     wait_for_reports();
     let callbacks = lock(&PENDING.callbacks).clone();

@@ -132,11 +132,17 @@ fn check_known_variables(
         }
     }
 
-    // This variable takes a duration, but is easily mistaken for a switch.
-    if has_feature("faults") && read_variable("PEER_CAMPAIGN").is_some_and(|text| text == "1") {
-        lines.push(
-            "PEER_CAMPAIGN=1 means one second; write a time with its unit, such as 10m".to_owned(),
-        );
+    // These variables take a duration, but are easily mistaken for switches.
+    let mut durations = vec!["PEER_PLAIN_TIMETRAP"];
+    if has_feature("faults") {
+        durations.push("PEER_CAMPAIGN");
+    }
+    for name in durations {
+        if read_variable(name).is_some_and(|text| text == "1") {
+            lines.push(format!(
+                "{name}=1 means one second; write a time with its unit, such as 10m"
+            ));
+        }
     }
     (lines, to_check_at_exit)
 }

@@ -97,6 +97,7 @@ pub const KNOWN_VARIABLES: &[KnownVariable] = &[
         "PEER_PLACEMENT_ARGS",
         &[Prerequisite::Variable("PEER_PLACEMENT")],
     ),
+    value("PEER_PLAIN_TIMETRAP", &[]),
     value("PEER_POSTGRES_BIN", &[SERVERS]),
     value("PEER_POSTGRES_URL", &[SERVERS]),
     value("PEER_REDIS_BIN", &[SERVERS]),

@@ -34,8 +34,11 @@ impl RunSettings {
             settings.campaign_duration = None;
         }
 
-        // The runtime reads these variables itself. They are only validated here.
+        // These variables are read where they are used, and only validated here.
         if let Err(error) = setting::parse_variable("PEER_HOST_TIMEOUT", setting::parse_duration) {
+            problems.push(error.to_string());
+        }
+        if let Err(error) = plain_timetrap() {
             problems.push(error.to_string());
         }
         if let Err(error) = core_settings::chosen_limit() {
@@ -121,4 +124,11 @@ fn value_or_variable<N>(
 /// Whether to show output live: `RUST_TEST_NOCAPTURE` or `PEER_DEBUG` is set.
 pub(crate) fn is_live_output_requested() -> bool {
     setting::is_on("RUST_TEST_NOCAPTURE") || debugged_node().is_some()
+}
+
+/// The time limit of plain tests, before `PEER_TIMETRAP_FACTOR` applies. By default they have none.
+pub(crate) fn plain_timetrap() -> Result<Option<Duration>, setting::InvalidVariable> {
+    let limit = setting::parse_variable("PEER_PLAIN_TIMETRAP", setting::parse_duration)?;
+    // `off` is parsed as `Duration::MAX`.
+    Ok(limit.filter(|limit| *limit != Duration::MAX))
 }

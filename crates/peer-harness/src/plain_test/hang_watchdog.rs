@@ -1,4 +1,5 @@
-//! Reports a plain test that hangs. It has no time limit, and its thread cannot be stopped.
+//! Reports a plain test that hangs. Its thread cannot be stopped, so it has no time limit by
+//! default. A limit that the user sets ends the whole run.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -7,6 +8,7 @@ use std::time::Duration;
 
 use peer_base::diag::trace::UserTrace;
 use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::format_duration;
 use peer_inspect::OwnThread;
 use peer_report::cause::evidence::Panic;
 use peer_report::cause::first_cause::{Finding, MergedFinding};
@@ -16,7 +18,8 @@ use peer_runtime::Warning;
 use peer_runtime::facade::scope::Scope;
 
 use super::evidence;
-use crate::context::runner;
+use super::timetrap::PlainTimetrap;
+use crate::context::{runner, settings};
 use crate::outcome::AttemptOutcome;
 use crate::report::{self, PlainTestReport};
 use crate::slow_watch::SlowWatch;
@@ -25,10 +28,19 @@ use crate::{exit_handler, run, termination};
 /// The running tests, by the ids of their scopes.
 static WATCHED_TESTS: Mutex<BTreeMap<u64, WatchedTest>> = Mutex::new(BTreeMap::new());
 
+/// Held during an inspection, so that a test gets only one report. The thread that ends the run
+/// never releases it.
+static INSPECTION: Mutex<()> = Mutex::new(());
+
+/// Follows the lines about a test that has no time limit.
+const LIMIT_HINT: &str = "a plain test has no time limit; to end the run if one hangs, set \
+                          PEER_PLAIN_TIMETRAP to a time such as 2m";
+
 struct WatchedTest {
     thread: OwnThread,
-    /// The report of a proven defect, which has been printed.
+    /// The report of a proven defect or of the time-out, which has been printed.
     report: Option<PlainTestReport>,
+    has_timed_out: bool,
 }
 
 /// Inspects a test that is still running when a `#[peer_test]` would time out, and again each time
@@ -36,38 +48,60 @@ struct WatchedTest {
 pub(super) struct HangWatchdog {
     scope_id: u64,
     _watch: SlowWatch,
+    _timetrap: Option<PlainTimetrap>,
 }
 
 impl HangWatchdog {
     /// Starts to watch the test of `scope`, which runs on `thread`. Under nextest, also has it
     /// reported if it is terminated.
     pub(super) fn start(scope: &Scope, thread: OwnThread) -> Self {
-        static INSTALLED: Once = Once::new();
         if runner::is_nextest() {
             // Nextest ends a slow test with SIGTERM.
-            INSTALLED.call_once(|| termination::on_termination(report_interrupted));
+            report_tests_at_termination();
         }
 
         let scope_id = scope.id();
         let test = WatchedTest {
             thread,
             report: None,
+            has_timed_out: false,
         };
         WATCHED_TESTS.lock().insert(scope_id, test);
 
+        let timetrap = PlainTimetrap::start(scope, end_run);
         let scope = scope.clone();
         let watch = SlowWatch::start(run::DEFAULT_TIMETRAP, move |age| inspect(&scope, age));
         Self {
             scope_id,
             _watch: watch,
+            _timetrap: timetrap,
         }
     }
 }
 
 impl Drop for HangWatchdog {
     fn drop(&mut self) {
-        WATCHED_TESTS.lock().remove(&self.scope_id);
+        let mut tests = WATCHED_TESTS.lock();
+        let has_timed_out = tests
+            .get(&self.scope_id)
+            .is_some_and(|test| test.has_timed_out);
+        if !has_timed_out {
+            tests.remove(&self.scope_id);
+            return;
+        }
+        drop(tests);
+
+        // Another thread reports this test, and then ends the process. Libtest must not count the
+        // test as passed meanwhile, or exit before the report is written.
+        loop {
+            std::thread::park();
+        }
     }
+}
+
+fn report_tests_at_termination() {
+    static INSTALLED: Once = Once::new();
+    INSTALLED.call_once(|| termination::on_termination(report_interrupted));
 }
 
 fn thread_of(scope: &Scope) -> Option<OwnThread> {
@@ -81,6 +115,7 @@ fn take_report(scope: &Scope) -> Option<PlainTestReport> {
 /// Prints a report if the peers show a proven defect, and then ends the inspections. Without a
 /// proof, the test may just be slow, so this only says where it waits.
 fn inspect(scope: &Scope, age: Duration) -> ControlFlow<()> {
+    let _inspection = INSPECTION.lock();
     let trace = thread_of(scope).and_then(OwnThread::trace_wait);
     let outcome = capture(scope, Problem::TimedOut(age), trace);
     let mut preview = evidence::preview(scope, &outcome);
@@ -92,6 +127,9 @@ fn inspect(scope: &Scope, age: Duration) -> ControlFlow<()> {
     if has_defect(scope, &preview) {
         let report = diagnose(scope, outcome);
         report.print_while_running();
+        if let Some(hint) = limit_hint() {
+            report::print_wait(hint);
+        }
         if let Some(test) = WATCHED_TESTS.lock().get_mut(&scope.id()) {
             test.report = Some(report);
         }
@@ -102,8 +140,53 @@ fn inspect(scope: &Scope, age: Duration) -> ControlFlow<()> {
     if let Some(evidence) = &mut preview.attempt.evidence {
         evidence.panics.clear();
     }
-    report::print_slow_test(scope.name(), preview);
+    report::print_slow_test(scope.name(), preview, limit_hint());
     ControlFlow::Continue(())
+}
+
+fn limit_hint() -> Option<&'static str> {
+    matches!(settings::plain_timetrap(), Ok(None)).then_some(LIMIT_HINT)
+}
+
+/// Reports a test that has exceeded its time limit, interrupts the other tests, and ends the
+/// process. Returns only if the test has ended first.
+fn end_run(scope: &Scope, limit: Duration) {
+    let _inspection = INSPECTION.lock();
+    if let Some(test) = WATCHED_TESTS.lock().get_mut(&scope.id()) {
+        test.has_timed_out = true;
+    } else {
+        return;
+    }
+
+    exit_handler::exit_after_time_out(|| {
+        // An inspection may have printed a report already.
+        let report = take_report(scope).unwrap_or_else(|| {
+            let outcome = capture(scope, Problem::TimedOut(limit), trace_anywhere(scope));
+            let report = diagnose(scope, outcome);
+            report.print();
+            report
+        });
+        // `report_interrupted` then confirms this report, and makes no other one.
+        if let Some(test) = WATCHED_TESTS.lock().get_mut(&scope.id()) {
+            test.report = Some(report);
+        }
+
+        report_tests_at_termination();
+        termination::finish_running_tests();
+        report::print_problems(&[format!(
+            "test `{}` has exceeded its time limit of {} (PEER_PLAIN_TIMETRAP), so the run fails \
+             and ends here",
+            scope.name(),
+            format_duration(limit)
+        )]);
+    });
+}
+
+/// Returns where the thread of a test is, also if it spins. That may take a signal, so call it only
+/// for a test that can no longer pass.
+fn trace_anywhere(scope: &Scope) -> Option<UserTrace> {
+    let thread = thread_of(scope)?;
+    thread.trace_wait().or_else(|| thread.trace())
 }
 
 fn has_defect(scope: &Scope, diagnosed: &AttemptOutcome) -> bool {
@@ -117,7 +200,8 @@ fn has_defect(scope: &Scope, diagnosed: &AttemptOutcome) -> bool {
     cause.is_some_and(|cause| cause.proofs.iter().any(|proof| !is_allowed_panic(proof)))
 }
 
-/// Reports each running plain test as failed, because a signal is about to end this process.
+/// Reports each running plain test as failed, because a signal or a time-out is about to end this
+/// process.
 fn report_interrupted() {
     run::shared::used_servers::keep_all_directories();
     for scope in exit_handler::running_plain_tests() {
@@ -126,9 +210,7 @@ fn report_interrupted() {
             continue;
         }
 
-        // The test is over, so a signal can no longer disturb it, and finds a thread that spins.
-        let trace_anywhere = |thread: OwnThread| thread.trace_wait().or_else(|| thread.trace());
-        let trace = thread_of(&scope).and_then(trace_anywhere);
+        let trace = trace_anywhere(&scope);
         let is_located = trace.is_some();
 
         let outcome = capture(&scope, Problem::Interrupted, trace);

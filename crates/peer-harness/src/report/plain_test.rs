@@ -179,11 +179,13 @@ pub(crate) fn write_provisional_bundle(name: &str, outcome: AttemptOutcome) -> O
 }
 
 /// Prints what a slow test is waiting for. This writes no bundle, because the test may yet pass.
-pub(crate) fn print_slow_test(name: &str, outcome: AttemptOutcome) {
+pub(crate) fn print_slow_test(name: &str, outcome: AttemptOutcome, hint: Option<&str>) {
     let verdict = outcome.attempt.verdict();
     let finished = FinishedUnit::new(name, ReportSubject::PlainTest, verdict, vec![outcome]);
     let cause = verbosity::render_for_terminal(&finished.report).cause_text();
-    print_wait(cause.trim_end());
+    let mut lines = vec![cause.trim_end()];
+    lines.extend(hint);
+    print_wait(&lines.join("\n"));
 }
 
 /// Prints a note about something that may never end, so that no runner can hold it back.

@@ -1,15 +1,15 @@
-//! A plain test that takes long, or that its runner terminates, says where it waits.
+//! A plain test that takes long, or that its runner or its time limit ends, says where it waits.
 
 use std::io::Read;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 
 use peer::prelude::*;
-use support::dumps::{dumping, text};
+use support::dumps::{bundles, dumping, text};
 use support::installed::skip_unavailable;
 use support::wording::STILL_RUNNING;
-use support::{DEADLINE, Folder, Harness, root, says, test_name};
+use support::{DEADLINE, Folder, Harness, Lifeline, root, run, says, test_name};
 
-use super::only_summary;
+use super::{only_summary, subjects};
 
 /// A subject that waits until its connection is closed.
 struct WaitingTest {
@@ -52,7 +52,7 @@ async fn a_slow_test_says_where_it_waits_and_passes() -> peer::Result {
     let location = wait_location();
     let folder = Folder::new();
     let test = start_waiting_test(&folder, "PEER_TIMETRAP_FACTOR", "0.005").await;
-    for text in [STILL_RUNNING, &location] {
+    for text in [STILL_RUNNING, &location, "PEER_PLAIN_TIMETRAP"] {
         test.process.wait_for_line(text).timeout(DEADLINE).await?;
     }
 
@@ -74,4 +74,45 @@ async fn a_terminated_test_says_where_it_waited() -> peer::Result {
     says(&cause, &[&location]);
     assert!(!cause.contains("Datagram"), "{cause}");
     Ok(())
+}
+
+#[peer_test]
+async fn a_time_limit_ends_the_run_after_the_report() -> peer::Result {
+    let location = wait_location();
+    let folder = Folder::new();
+    let test = start_waiting_test(&folder, "PEER_PLAIN_TIMETRAP", "2s").await;
+    assert_eq!(test.process.gone().await, Reason::Exited(101));
+
+    says(&only_summary(&folder)["cause"], &[STILL_RUNNING, &location]);
+    Ok(())
+}
+
+#[peer_test]
+fn a_time_limit_interrupts_the_other_tests_and_leaves_no_peer() {
+    let folder = Folder::new();
+    let lifeline = Lifeline::new();
+    let names = ["hangs::hangs_beside_a_node", "hangs::runs_beside_the_hang"];
+    let mut tests = subjects(&names, &folder);
+    tests
+        .arg("--test-threads=2")
+        .env("PEER_TEST_PORT", lifeline.port().to_string())
+        .env("PEER_PLAIN_TIMETRAP", "10s");
+
+    let ran = run(&mut tests).failed();
+    lifeline.held().ended();
+    ran.says(&["PEER_PLAIN_TIMETRAP", names[0], names[1]]);
+    assert!(!ran.text().contains("process::exit"), "{}", ran.text());
+    bundles::<2>(&folder);
+}
+
+#[peer_test]
+fn a_time_limit_must_be_valid_and_does_not_disturb_a_pass() {
+    let folder = Folder::new();
+    let mut test = subjects(&["hangs::passes"], &folder);
+    for limit in ["1h", "off"] {
+        run(test.env("PEER_PLAIN_TIMETRAP", limit)).passed();
+    }
+
+    let ran = run(test.env("PEER_PLAIN_TIMETRAP", "soon")).failed();
+    ran.says(&["PEER_PLAIN_TIMETRAP", "soon"]);
 }
