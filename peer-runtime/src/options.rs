@@ -182,7 +182,9 @@ impl StartOptions {
     /// Sets what happens when the peer goes down by itself. Default: [`PeerDown::Stop`]. OTP's
     /// `peer_down`.
     ///
-    /// To expect a crash, leave this option unset and await [`Peer::gone`](crate::Peer::gone).
+    /// **Superseded by [`Peer::gone`](crate::Peer::gone) and [`crashes`](Self::crashes).** Await
+    /// the first to expect a crash, and set the second for a peer whose end does not matter; this
+    /// option is still right for code from OTP, and for [`PeerDown::Crash`].
     ///
     /// By default, a test fails if a linked peer crashed and the test did not notice. Setting
     /// `peer_down` to any value, even `Stop`, replaces that check for this peer: with `Stop` or

@@ -324,13 +324,15 @@ impl Peer {
 
     /// Returns the state of the peer. Mirrors OTP's `get_state/1`.
     ///
+    /// **Superseded by [`gone`](Self::gone) for expecting a crash.** That method waits for the end,
+    /// while this one excuses only a crash that has already happened.
+    ///
     /// If the process has exited before this call, the state is `Down`. To give the reason, the
     /// call then blocks until `peer` has collected the exit. For a peer on another host, it costs a
     /// round trip. If that host does not answer within 5 s, the result is the last known state.
     ///
-    /// To expect a crash, await [`gone`](Self::gone) instead. If this method returns `Down`, the
-    /// test also counts as having noticed the crash, and the crash no longer fails the test. To log
-    /// the state without that effect, print the `Peer` with `{:?}`.
+    /// If this method returns `Down`, the test counts as having noticed the crash, and the crash no
+    /// longer fails the test. To log the state without that effect, print the `Peer` with `{:?}`.
     #[doc(alias = "get_state")]
     pub fn state(&self) -> PeerState {
         let current = self.current();

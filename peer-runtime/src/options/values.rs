@@ -54,10 +54,11 @@ impl Connection {
 
 /// What happens when a peer goes down by itself, and so closes the control connection.
 ///
+/// **Superseded by [`Peer::gone`](crate::Peer::gone).** Await that to expect a crash, because
+/// setting `Stop` or `Continue` turns every unnoticed crash of the peer into a warning.
+///
 /// Mirrors OTP's `peer_down`. The policy also applies after [`Peer::kill`](crate::Peer::kill), but
 /// then `Crash` does not fail the test.
-///
-/// Most tests need none of these: to expect a crash, await [`Peer::gone`](crate::Peer::gone).
 ///
 /// ```
 /// use peer::prelude::*;
@@ -124,23 +125,22 @@ pub enum PeerDown {
 /// node behind the script is exiting, but not a crash handler of the server, nor the end of a
 /// program before the script ends.
 ///
+/// A server may have begun to fail without printing anything yet. A kill can hide that crash, so
+/// prefer a stop, which first waits until the server is idle. A stop can hide it, too, if the server
+/// sleeps before it dies, or runs on macOS or another host.
+///
+/// The request misses a crash handler in these cases:
+///
+/// - The handler keeps returning without repairing its fault, gets no processor during the 5 s, uses
+///   more than 8 MiB of stack, or has no unwinding information.
+/// - The process is paused, or has stopped itself with SIGSTOP.
+/// - With `PEER_TRACE=0`, the handler keeps computing, or has frame pointers and no `SA_ONSTACK`.
+///   That setting can also wrongly report a crash of a program that handles such signals as a part
+///   of its normal work.
+///
 /// # Guards
-/// A *guard* is a value whose `Drop` stops or kills a peer. Guards drop before a failing test
-/// returns its error, so the state of the peers is recorded before the first drop, and the report
-/// shows that state. A `stop` or `kill` in the body of the test records nothing, so end servers in
-/// a guard to keep the diagnosis of a hang.
-///
-/// If the test returns within a second of its last drop, these drops were its teardown. A follower
-/// that exits because its leader was dropped first is then only a [warning](crate::Warning::Stop),
-/// even if it panics. This lasts until a second after the test has returned. A crash signal still
-/// fails the test. So does an exit after a drop in the middle of the test, and the report names the
-/// drop as a possible reason. In strict mode, a guard excuses nothing, so drop servers in the
-/// reverse order of their start, or leave them to the end of the test.
-///
-/// To keep healthy tests fast, stacks are recorded only if the test is known to be failing, or
-/// after a sign of a hang: a socket that a server neglects, an unanswered request, a call in flight
-/// or an expired `eventually`. A `Drop` is recognised by its symbol. So in a stripped executable,
-/// or if the `Drop` is inlined, it counts as an ordinary request, unless the thread is panicking.
+/// A peer may exit because a returning test has dropped the guard of another server.
+/// [`PeerGuard`](crate::PeerGuard) says when that is only a warning.
 ///
 /// # Peers that several tests share
 /// The owner of a peer decides what fails for its crashes and other incidents:
@@ -156,8 +156,12 @@ pub enum PeerDown {
 ///   test applies to what happens during that test. The test that starts the peer can allow `stop`
 ///   and `leak` for the stop at the exit.
 /// - **A node:** the crash of its linked peer fails the node's test, unless the node notices it.
-///   The option `crashes` of the node or of the test applies, too. The node's warnings do not reach
-///   the test.
+///   The option `crashes` of the node or of the test applies, too. The errors that no caller in the
+///   node has received also reach the test. When the node stops, the test gets the first ten
+///   warnings about the node's peers, such as a leak or an unusual stop. A node that is killed or
+///   crashes reports neither these warnings nor a crash that is still in progress. The node's
+///   output repeats that of its peers, so their panics count as its own. The warnings about a
+///   node's own checks, such as `eventually`, do not reach the test.
 /// - **An application that is no test executable:** a crash is only a warning, which the
 ///   application prints when it exits. Its peers are then killed without a stop.
 ///

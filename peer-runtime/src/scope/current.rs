@@ -170,9 +170,9 @@ fn replace_entered_scope(scope: Option<Scope>) -> Option<Scope> {
 /// Starts a peer that is not linked to the current scope. The peer can run until this process
 /// exits. Mirrors OTP's `start/1`.
 ///
-/// Tests usually start their peers with `ct_peer!`. Use this function for a peer that must outlive
-/// its test, such as a server in a static. It also works in an application that is no test, on any
-/// executor.
+/// **Superseded by `#[peer::shared]` for a server that tests share.** A shared function also works
+/// under nextest, and the crash of its server fails the run; this function is still right in an
+/// application that is no test, on any executor.
 ///
 /// `options` are [`StartOptions`], or `()` for the defaults. The peer starts when the future is
 /// first polled.
@@ -182,31 +182,17 @@ fn replace_entered_scope(scope: Option<Scope>) -> Option<Scope> {
 /// exit status or signal, the command line and the last output. Fails with `is_timeout` if the peer
 /// has not started within `wait_boot`.
 ///
-/// ```test_harness,no_run
-/// use std::sync::LazyLock;
-///
-/// use peer::prelude::*;
-///
-/// static REDIS: LazyLock<(Peer, u16)> = LazyLock::new(|| {
-///     let port = free_port().unwrap();
-///     let options = StartOptions::new()
-///         .name(peer::random_name("redis"))
-///         .program("redis-server");
-///     let options = options
-///         .args(["--port", &port.to_string()])
-///         .own_dir(true)
-///         .ready(Ready::Tcp(port));
-///     (peer::block_on(peer::start(options)).unwrap(), port)
-/// });
-///
-/// #[peer_test] // or a plain `#[test]`
-/// fn the_server_listens() -> peer::Result {
-///     std::net::TcpStream::connect(("127.0.0.1", REDIS.1))?;
-///     Ok(())
-/// }
+/// ```
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let worker = peer::start(()).await?;
+/// assert_eq!(worker.call(|| 1 + 1, ()).await?, 2);
+/// worker.stop().await?;
+/// # Ok(()) }
 /// ```
 ///
 /// # A server in a static
+/// A test can keep the peer in a static, such as a `LazyLock`, for other tests:
+///
 /// - The server keeps the directory and the ports of the test that started it. Any test can restart
 ///   it.
 /// - It is stopped when the executable exits. Its directory is removed then, unless the run has
@@ -216,6 +202,8 @@ fn replace_entered_scope(scope: Option<Scope>) -> Option<Scope> {
 /// - If it goes down, the report of each test that fails afterwards names it. For a test without
 ///   nodes of its own, that is the first cause. For other tests, it is the first cause only if the
 ///   failure mentions that peer, a lost connection or a time-out.
+/// - While the test that started it runs, a report of another test can omit the server, or assign
+///   its lines to the wrong test.
 /// - Named mailboxes, barriers and a network end with the first test. Give a shared node an
 ///   [`Address`](crate::Address) instead.
 /// - Under nextest, each test has a process of its own, and so starts its own server. A function
@@ -228,12 +216,13 @@ pub fn start(options: impl Into<StartOptions>) -> Start {
 /// [`PeerDown::Crash`](crate::PeerDown::Crash), the scope also ends when the peer goes down.
 /// Mirrors OTP's `start_link/0,1`.
 ///
-/// In a test, prefer `ct_peer!`, which does the same and also names the peer after the test. In an
-/// application that is no test, a linked peer ends with the application.
+/// **Superseded by `ct_peer!` in tests.** That macro does the same and also names the peer after
+/// the test; this function is still right in an application that is no test, where a linked peer
+/// ends with the application.
 ///
 /// The linked peer of a `#[peer_test]` always ends with that test. If a later test fails to connect
 /// to it, the report names the earlier test. A linked peer outlives a plain `#[test]` that has left
-/// a handle to it in a static, and a line says so.
+/// a handle to it in a static, and a line says so. To share a server, use `#[peer::shared]` instead.
 ///
 /// # Errors
 /// The same errors as [`start`], and also `is_noscope` if the scope has ended.
@@ -267,6 +256,10 @@ pub(super) fn start_labelled(options: StartOptions, label: Option<Arc<str>>) -> 
 /// environment to keep all directories. Outside a test, the directory is removed when `main`
 /// returns or the process calls [`exit`](std::process::exit). It is kept if a signal kills the
 /// process.
+///
+/// Prefer this directory to a temporary one that the test drops. A server may exit as soon as its
+/// directory is gone, which can be before the test has ended, and then counts as crashed. With a
+/// directory of your own, stop the server first.
 ///
 /// A later run removes a kept directory once it is older than an hour and not from one of the last
 /// ten runs that kept any. Rename it to save it. A run with `PEER_KEEP_DIRS=1` removes none, and

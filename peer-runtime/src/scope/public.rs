@@ -48,6 +48,10 @@ use super::handle;
 /// starts. It also applies to the tests of a runner with its own `main`, unless they use
 /// `peer::scenario`.
 ///
+/// With `strip = true`, this library cannot tell that the initializer of a static has started a
+/// thread. The linked peers of that thread may then end with the running test, so use
+/// [`start`](crate::start) there.
+///
 /// All threads without a test share one scope. So `finally` of a history heals the peers of all
 /// these threads, and a nemesis watches all their histories. Run such tests one at a time.
 #[derive(Clone)]

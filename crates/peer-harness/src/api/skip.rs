@@ -22,7 +22,8 @@ use crate::everywhere;
 /// A skip does not change the exit status, unless `PEER_FAIL_ON_SKIP=1` turns it into a failure. If
 /// an init hook skips, all tests that it would have prepared are skipped. Stock libtest and nextest
 /// cannot skip a running test: under them the test passes, and the reason is printed on standard
-/// error. A reason longer than 64 KiB is truncated in the middle.
+/// error. If nextest's log lacks the reason, add `--success-output final`. A reason longer than
+/// 64 KiB is truncated in the middle.
 ///
 /// A skip hides no failure. A test still fails if an earlier attempt has failed, if one of its
 /// peers has crashed unnoticed before the skip, or if it has leaked a process under
