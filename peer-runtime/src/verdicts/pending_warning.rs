@@ -162,7 +162,10 @@ impl WarningMessage {
     pub fn is_note(&self) -> bool {
         matches!(
             self,
-            Self::ClockNote(_) | Self::FaultNote(_) | Self::HistoryNote(_) | Self::RequestsTookTurns(_)
+            Self::ClockNote(_)
+                | Self::FaultNote(_)
+                | Self::HistoryNote(_)
+                | Self::RequestsTookTurns(_)
         ) || self.is_note_about_traffic()
     }
 

@@ -4,6 +4,8 @@
 //! from "What fails and what warns", and `operation_matrix` from "What excuses a crash".
 
 mod answers;
+#[cfg(target_os = "linux")] // Needs /proc.
+mod busy_servers;
 mod caveats;
 mod exceptions;
 mod excuses;
@@ -13,6 +15,7 @@ mod explanations;
 mod final_status;
 #[cfg(unix)] // Needs Unix programs.
 mod formats;
+mod guards;
 mod healthy;
 mod incident_matrix;
 mod incident_table;

@@ -167,7 +167,7 @@ fn is_missing_in_report(judged: &JudgedIncident) -> bool {
                     .is_some_and(|report| report.kind != PrintedCrashKind::Panic)
         }
         // A peer that a node has started is not among the peers of the report.
-        Incident::NestedCrash { .. } => true,
+        Incident::NestedCrash { .. } | Incident::NestedWarning { .. } => true,
         // A changed value can explain a failed assertion.
         Incident::PendingWarning(warning)
             if matches!(warning.message(), WarningMessage::ChangedValue(_)) =>
