@@ -49,7 +49,7 @@ async fn a_report_names_a_proxy_that_would_get_the_requests_of_the_test() {
         FailedRun::of(&mut subject).ran.text()
     };
 
-    says(&report_with_exceptions("localhost"), &["`http_proxy`"]);
+    says(report_with_exceptions("localhost"), &["`http_proxy`"]);
     let report = report_with_exceptions("localhost,198.19.0.0/16");
     assert!(!report.contains("`http_proxy`"), "{report}");
 }
