@@ -18,18 +18,13 @@ const SUPERSEDED: &[(&str, &str)] = &[
     ("#[remote]", "a closure or a plain function"),
     ("#[peer::remote]", "a closure or a plain function"),
     ("is_bad_option", KIND),
-    ("is_badarg", KIND),
     ("is_barrier", KIND),
-    ("is_boot_failed", KIND),
     ("is_codec", KIND),
     ("is_name_in_use", KIND),
-    ("is_noconnection", KIND),
     ("is_noproc", KIND),
     ("is_noscope", KIND),
     ("is_not_available", KIND),
-    ("is_returned", KIND),
     ("is_too_large", KIND),
-    ("is_undef", KIND),
 ];
 
 /// Finds superseded items in the README, the tutorial and the examples.
