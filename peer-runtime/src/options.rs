@@ -61,7 +61,7 @@ pub(crate) type PostProcessArgs = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + S
 /// standard I/O, and a peer always has a name, by default a [random one](crate::random_name).
 ///
 /// The options are validated before anything is spawned. If an option is invalid, the start fails
-/// with `is_bad_option`.
+/// with `ErrorKind::BadOption`.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -149,8 +149,8 @@ impl StartOptions {
     /// Sets the name of the node, the part before `@`: 1 to 255 bytes, without `@`, white space and
     /// control characters. Default: a random name. OTP's `name`.
     ///
-    /// The start fails with `is_name_in_use` if another node on the same host has the name. Nodes
-    /// on two hosts may have [the same name](Host#the-same-name-on-two-hosts).
+    /// The start fails with `ErrorKind::NameInUse` if another node on the same host has the name.
+    /// Nodes on two hosts may have [the same name](Host#the-same-name-on-two-hosts).
     ///
     /// A name from `ct_peer!` consists of the module, the function, a counter and the process id,
     /// as in `cluster-elects_a_leader-1-4711`. Such names are predictable, so another user of the
@@ -177,8 +177,8 @@ impl StartOptions {
     /// set `host` but not `name`, the part before `@` is the same as in the origin's name.
     ///
     /// A node that joins an Erlang cluster on this machine has `localhost` by default, and listens
-    /// only on the address of its host. Its start fails with `is_bad_option` unless that is an IPv4
-    /// address of this machine.
+    /// only on the address of its host. Its start fails with `ErrorKind::BadOption` unless that is
+    /// an IPv4 address of this machine.
     pub fn host(mut self, host: impl Into<String>) -> Self {
         self.host = Some(host.into());
         self
@@ -312,7 +312,7 @@ impl StartOptions {
     ///
     /// For an Erlang node, the value is an OTP release, such as `"27"`. The node runs the first
     /// `erl` in `PATH` that has this release. If there is none, the start fails with
-    /// `is_not_available`.
+    /// `ErrorKind::NotAvailable`.
     ///
     /// The first start builds the program with cargo, which may take longer than the time limit of
     /// a test. Later starts find it in the target directory. Call functions of another release with
@@ -365,9 +365,9 @@ impl StartOptions {
     /// reading. To run a tool to its end and get its output, use [`run`](crate::run).
     ///
     /// The start fails with `is_boot_failed` if the program cannot run or ends before it is ready.
-    /// It fails with `is_bad_option` if you also set an option that applies only to nodes: `exec`,
-    /// `connection`, `detached` or `frame_limit`. If the program's file is still open for writing,
-    /// the start retries for a second.
+    /// It fails with `ErrorKind::BadOption` if you also set an option that applies only to nodes:
+    /// `exec`, `connection`, `detached` or `frame_limit`. If the program's file is still open for
+    /// writing, the start retries for a second.
     ///
     /// See [`Ready`] for an example.
     pub fn program(mut self, program: impl Into<Exec>) -> Self {
@@ -452,8 +452,8 @@ impl StartOptions {
     /// inherits all others. The list replaces the one set before, also that of a `Command`.
     /// Default: none. OTP's `env`.
     ///
-    /// The start fails with `is_bad_option` if `exec` is `ssh`, `docker`, `podman`, `kubectl` or
-    /// `srun`: the variables would not reach the node.
+    /// The start fails with `ErrorKind::BadOption` if `exec` is `ssh`, `docker`, `podman`,
+    /// `kubectl` or `srun`: the variables would not reach the node.
     ///
     /// See [`EnvValue`] for an example.
     #[doc(alias = "envs")]
@@ -511,8 +511,8 @@ impl StartOptions {
     /// if the test has failed or was killed. If the origin's keeper is killed too, or the origin is
     /// a node, it can stay until a later scope uses this option or [`user`](Self::user).
     ///
-    /// The start fails with `is_bad_option` for a peer on another host, and if [`env`](Self::env)
-    /// sets `TMPDIR`.
+    /// The start fails with `ErrorKind::BadOption` for a peer on another host, and if
+    /// [`env`](Self::env) sets `TMPDIR`.
     pub fn own_tmp(mut self, own_tmp: bool) -> Self {
         self.own_tmp = own_tmp;
         if !own_tmp {
@@ -562,8 +562,8 @@ impl StartOptions {
     /// script or a shared library may not.
     ///
     /// # Limits
-    /// The start fails with `is_bad_option` if the origin is not root, for an Erlang node, and for
-    /// a peer on another host. It also does if the origin lacks `CAP_SYS_PTRACE` for a
+    /// The start fails with `ErrorKind::BadOption` if the origin is not root, for an Erlang node,
+    /// and for a peer on another host. It also does if the origin lacks `CAP_SYS_PTRACE` for a
     /// [`clock`](Self::clock), or `CAP_SYS_ADMIN` for a [`network`](Self::network), as in a default
     /// Docker container. Without `CAP_SYS_PTRACE`, reports lack the stacks of the peer.
     #[doc(alias = "uid")]
@@ -576,7 +576,7 @@ impl StartOptions {
     /// `false`. OTP has no such option.
     ///
     /// It needs the feature `faults`, Linux 5.19 with glibc on x86-64, permission for `ptrace`, and
-    /// a peer on this machine. Otherwise the start fails with `is_bad_option`.
+    /// a peer on this machine. Otherwise the start fails with `ErrorKind::BadOption`.
     pub fn clock(mut self, clock: bool) -> Self {
         self.clock = clock;
         if !clock {
@@ -589,7 +589,7 @@ impl StartOptions {
     /// [`clock`](Self::clock). OTP has no such option.
     ///
     /// This is a jump just before the first start. So it lasts over restarts, and `heal` undoes it.
-    /// The start fails with `is_bad_option` for a time outside the years 1970 to 2199.
+    /// The start fails with `ErrorKind::BadOption` for a time outside the years 1970 to 2199.
     ///
     /// ```
     /// use std::time::{Duration, SystemTime};
@@ -604,8 +604,8 @@ impl StartOptions {
     /// Puts the peer's directory on a simulated disk, for `Peer::power_off` and `Peer::disk`.
     /// Implies [`own_dir`](Self::own_dir). Default: `false`. OTP has no such option.
     ///
-    /// The start fails with `is_bad_option` without the feature `faults`, and for a peer on another
-    /// host.
+    /// The start fails with `ErrorKind::BadOption` without the feature `faults`, and for a peer on
+    /// another host.
     pub fn disk(mut self, disk: bool) -> Self {
         self.disk = disk;
         if !disk {
@@ -701,8 +701,9 @@ impl StartOptions {
     /// Reports show what they print. Until a restart, so does [`output`](crate::Peer::output), but
     /// a wait for a line fails because the peer is down.
     ///
-    /// The start fails with `is_bad_option` for a peer on another host, with a [`disk`](Self::disk)
-    /// or a [`clock`](Self::clock), and for a Rust node with [`Shutdown::Close`].
+    /// The start fails with `ErrorKind::BadOption` for a peer on another host, with a
+    /// [`disk`](Self::disk) or a [`clock`](Self::clock), and for a Rust node with
+    /// [`Shutdown::Close`].
     ///
     /// ```
     /// use peer::prelude::*;
@@ -732,7 +733,7 @@ impl StartOptions {
     /// connection cannot be standard I/O. Default: `true`. OTP's `detached`.
     ///
     /// Only a Rust node on this machine can keep the terminal. For any other peer, `false` makes
-    /// the start fail with `is_bad_option`.
+    /// the start fail with `ErrorKind::BadOption`.
     pub fn detached(mut self, detached: bool) -> Self {
         self.detached = Some(detached);
         self
@@ -765,7 +766,8 @@ impl StartOptions {
     /// # Erlang nodes
     /// The arguments of an Erlang node include `-sname`, `-origin` and other flags whose values can
     /// differ for each start. So the function runs again at each restart. It runs in the peer's
-    /// scope, but on another thread, and its panic makes the start fail with `is_bad_option`.
+    /// scope, but on another thread, and its panic makes the start fail with
+    /// `ErrorKind::BadOption`.
     ///
     /// Its result is changed in only two cases. `ssh` gets `-oControlMaster=no` in front. And if
     /// the function joins those flags without quotes, a path among them that needs quotes gets
@@ -812,7 +814,7 @@ impl StartOptions {
     /// Sets the maximum size of a message on the control connection, in both directions. The valid
     /// range is 4096 to 4294967295 bytes. Default: 64 MiB. OTP has no such option.
     ///
-    /// A larger message fails with `is_too_large`.
+    /// A larger message fails with `ErrorKind::TooLarge`.
     pub fn frame_limit(mut self, bytes: usize) -> Self {
         self.frame_limit = Some(bytes);
         self
@@ -867,7 +869,7 @@ impl<S: Into<OsString>> From<Vec<S>> for StartOptions {
 /// | `stdout`, `stderr` | the peer's console, also for `Stdio::null()` |
 /// | `process_group` | always a group of its own |
 /// | `uid`, `gid` | the same, with the directories and the limits of the option [`user`](StartOptions::user) |
-/// | `arg0`, a file or another process's pipe as a standard stream | the start fails with `is_bad_option` |
+/// | `arg0`, a file or another process's pipe as a standard stream | the start fails with `ErrorKind::BadOption` |
 /// | `pre_exec` | **lost**: a `Command` does not show whether it has such a closure |
 ///
 /// A `Command` exposes `env_clear`, the standard streams, `uid`, `gid` and `arg0` only in its

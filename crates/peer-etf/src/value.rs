@@ -180,8 +180,8 @@ pub struct Reference {
 ///
 /// # Limits
 ///
-/// A call or a message fails with `is_codec` if a received value is nested more than 128 levels
-/// deep, if an atom has more than 255 characters, or if a map to be sent has a key twice.
+/// A call or a message fails with `ErrorKind::Codec` if a received value is nested more than 128
+/// levels deep, if an atom has more than 255 characters, or if a map to be sent has a key twice.
 ///
 /// A message that is received over distribution has at most 1 GiB.
 #[derive(Clone, PartialEq)]

@@ -133,8 +133,8 @@ pub trait BarrierGate: Send + Sync {
 /// setting, and each counts once.
 ///
 /// # Errors
-/// `is_barrier` is true for every error. All waiting participants get the same error at once, and
-/// the barrier name can then be used again. The wait fails if:
+/// Every error has the kind `ErrorKind::Barrier`. All waiting participants get the same error at
+/// once, and the barrier name can then be used again. The wait fails if:
 /// - a participant goes down (`down_reason`), even by `Peer::stop` or `Peer::restart`;
 /// - one participant times out (`is_timeout`). The error lists who has arrived, who is missing, and
 ///   what the missing participants are doing;

@@ -181,7 +181,7 @@ impl Node {
     /// - The function raises an exception ([`exception`](Error::exception)).
     /// - The node is not connected ([`is_noconnection`](Error::is_noconnection)), or does not
     ///   answer in time ([`is_timeout`](Error::is_timeout)).
-    /// - The result is not a `T` ([`is_codec`](Error::is_codec)).
+    /// - The result is not a `T` (`ErrorKind::Codec`).
     #[doc(alias = "erpc", alias = "rpc")]
     pub fn call<T>(
         &self,

@@ -124,7 +124,7 @@ impl Process {
     ///
     /// # Errors
     /// Fails if another process of this node has the name
-    /// ([`is_name_in_use`](Error::is_name_in_use)).
+    /// (`ErrorKind::NameInUse`).
     pub fn register(&self, name: &str) -> Result<(), Error> {
         let name_atom = Atom::new(name.to_owned());
         let is_registered = self
@@ -148,7 +148,7 @@ impl Process {
     ///
     /// # Errors
     /// Fails if no message arrives within `timeout`, or if the message is not a `T`
-    /// ([`is_codec`](Error::is_codec)). A message that is not a `T` is lost, so receive a [`Term`]
+    /// (`ErrorKind::Codec`). A message that is not a `T` is lost, so receive a [`Term`]
     /// if messages can have several shapes.
     pub async fn receive<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<T, Error> {
         let deadline = Deadline::after_unless_debugging(timeout);
@@ -163,7 +163,7 @@ impl Process {
     ///
     /// # Errors
     /// Fails if no call arrives within `timeout`, or if its request is not a `T`
-    /// ([`is_codec`](Error::is_codec)).
+    /// (`ErrorKind::Codec`).
     #[doc(alias = "handle_call", alias = "gen_server", alias = "GenServer")]
     pub async fn receive_call<T: DeserializeOwned>(
         &mut self,

@@ -27,8 +27,9 @@ static PENDING_ARRIVALS: Mutex<Vec<PendingArrival>> = Mutex::new(Vec::new());
 /// origin waits for its own peers with `Peer::barrier`.
 ///
 /// # Errors
-/// See [`Barrier`]. In a test executable, the error is `is_noscope` if the scope of the calling
-/// thread has ended. The error is `is_bad_option` if `name` is empty or longer than 256 bytes.
+/// See [`Barrier`]. In a test executable, the error is `ErrorKind::NoScope` if the scope of the
+/// calling thread has ended. The error is `ErrorKind::BadOption` if `name` is empty or longer than
+/// 256 bytes.
 ///
 /// ```test_harness
 /// use peer::prelude::*;

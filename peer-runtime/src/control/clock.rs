@@ -58,8 +58,8 @@ use crate::faults::clock::{ClockDevice, ClockSkip};
 /// the machine.
 ///
 /// # Errors
-/// Each change fails with `is_bad_option` if the peer does not have the option `clock`, or if the
-/// clock would leave the years 1970 to 2199.
+/// Each change fails with `ErrorKind::BadOption` if the peer does not have the option `clock`, or
+/// if the clock would leave the years 1970 to 2199.
 ///
 /// It also fails, and names the process, if a process of the peer has not got this clock. That
 /// happens to a 32-bit program, to an executable that is not readable, in a time namespace, and
@@ -247,7 +247,7 @@ impl Clock {
 /// ```
 ///
 /// # Errors
-/// Those of [`Clock`], or `is_bad_option` if there is no peer. No clock moves then.
+/// Those of [`Clock`], or `ErrorKind::BadOption` if there is no peer. No clock moves then.
 #[derive(Clone, Debug)]
 pub struct Clocks {
     clocks: Vec<Clock>,

@@ -34,7 +34,7 @@ const NEXT_SYNC_TIMEOUT: Duration = Duration::from_millis(250);
 /// delayed. But it can save what another thread writes just after the sync has begun. To rule that
 /// out, as for a group commit, set [`fillable`](crate::StartOptions::fillable).
 ///
-/// Every method fails with `is_bad_option` if the peer does not have the option `disk`.
+/// Every method fails with `ErrorKind::BadOption` if the peer does not have the option `disk`.
 ///
 /// ```test_harness,no_run
 /// use peer::prelude::*;
@@ -304,7 +304,8 @@ impl Disk {
     /// [`heal`](Self::heal), even across a restart.
     ///
     /// # Errors
-    /// `is_bad_option` if the peer lacks the option [`fillable`](crate::StartOptions::fillable).
+    /// `ErrorKind::BadOption` if the peer lacks the option
+    /// [`fillable`](crate::StartOptions::fillable).
     pub async fn fill(&self) -> Result<(), Error> {
         if !self.0.handle.launch_spec().options.given.fillable {
             return Err(Error::new(

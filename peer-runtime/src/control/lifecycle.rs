@@ -38,8 +38,8 @@ impl Peer {
     /// [`PeerGuard`](crate::PeerGuard).
     ///
     /// # Errors
-    /// `is_noproc` if the peer has been stopped, is being stopped, or went down by itself. A crash
-    /// still fails the test, even if the test ignores this error.
+    /// `ErrorKind::NoProc` if the peer has been stopped, is being stopped, or went down by itself.
+    /// A crash still fails the test, even if the test ignores this error.
     pub fn stop(&self) -> Stop {
         stop_process(self.prepare_to_end(EndRequester::Unknown))
     }
@@ -86,7 +86,8 @@ impl Peer {
     /// a crash that the server has not announced yet. Prefer `stop` for cleanup.
     ///
     /// # Errors
-    /// `is_noproc` if the peer is already down, or if it exited for another reason before the kill.
+    /// `ErrorKind::NoProc` if the peer is already down, or if it exited for another reason before
+    /// the kill.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -117,11 +118,12 @@ impl Peer {
     /// anything. If the future is dropped, the power loss continues.
     ///
     /// # Errors
-    /// `is_bad_option` if the peer lacks the option [`disk`](crate::StartOptions::disk);
-    /// `is_noproc` during a restart. If the node's syncs could not be tracked, the error says why,
-    /// and no file is changed. That happens beyond 2 GiB of synced data, if the test process cannot
-    /// keep a descriptor open for each file, for a 32-bit program, and if the directory contains a
-    /// mount point. Without root, it also happens if the node has cleared `PR_SET_DUMPABLE`.
+    /// `ErrorKind::BadOption` if the peer lacks the option [`disk`](crate::StartOptions::disk);
+    /// `ErrorKind::NoProc` during a restart. If the node's syncs could not be tracked, the error
+    /// says why, and no file is changed. That happens beyond 2 GiB of synced data, if the test
+    /// process cannot keep a descriptor open for each file, for a 32-bit program, and if the
+    /// directory contains a mount point. Without root, it also happens if the node has cleared
+    /// `PR_SET_DUMPABLE`.
     ///
     /// ```test_harness,no_run
     /// use peer::prelude::*;
@@ -176,9 +178,9 @@ impl Peer {
     /// gone.
     ///
     /// # Errors
-    /// `is_noproc` if the peer is already down; `is_bad_option` if the option `exec` starts the
-    /// peer over `ssh` or in a container. Also `is_bad_option` on Windows, except for
-    /// [`Signal::Kill`], and for [`Signal::Int`], which presses Ctrl-C for the peer and its
+    /// `ErrorKind::NoProc` if the peer is already down; `ErrorKind::BadOption` if the option `exec`
+    /// starts the peer over `ssh` or in a container. Also `ErrorKind::BadOption` on Windows, except
+    /// for [`Signal::Kill`], and for [`Signal::Int`], which presses Ctrl-C for the peer and its
     /// descendants.
     ///
     /// ```
@@ -231,10 +233,10 @@ impl Peer {
     /// Missed heartbeats do not take a paused peer down. Pausing a paused peer is not an error.
     ///
     /// # Errors
-    /// `is_noproc` if the peer is down, is being stopped, or goes down; `is_timeout` if a
+    /// `ErrorKind::NoProc` if the peer is down, is being stopped, or goes down; `is_timeout` if a
     /// descendant process does not stop within 5 s, in which case all processes are resumed;
-    /// `is_bad_option` if the option `exec` starts the peer over `ssh` or in a container, and on
-    /// Windows.
+    /// `ErrorKind::BadOption` if the option `exec` starts the peer over `ssh` or in a container,
+    /// and on Windows.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -266,7 +268,7 @@ impl Peer {
     /// As after any SIGSTOP, a system call with a time-out may then fail with `EINTR` in the peer.
     ///
     /// # Errors
-    /// `is_noproc` if the peer is down, is being stopped, or goes down.
+    /// `ErrorKind::NoProc` if the peer is down, is being stopped, or goes down.
     pub fn resume(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
         set_paused(self.current(), PauseChange::Resume)
     }

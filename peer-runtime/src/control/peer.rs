@@ -673,9 +673,9 @@ impl Peer {
     /// [`wait_for_output`](Self::wait_for_output).
     ///
     /// # Errors
-    /// `is_timeout` if the line does not appear in time; `is_noproc`, immediately, if the peer is
-    /// down or goes down without printing the line. Both errors include the peer's last lines. The
-    /// wait also fails if the search reaches a part of the output that was lost.
+    /// `is_timeout` if the line does not appear in time; `ErrorKind::NoProc`, immediately, if the
+    /// peer is down or goes down without printing the line. Both errors include the peer's last
+    /// lines. The wait also fails if the search reaches a part of the output that was lost.
     ///
     /// ```
     /// use peer::prelude::*;

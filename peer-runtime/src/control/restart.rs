@@ -31,9 +31,9 @@ impl Peer {
     ///
     /// # Errors
     /// The same errors as [`start`](crate::start), after which the peer is down and can be
-    /// restarted again. In addition: `is_noproc` if another restart of the peer is in progress;
-    /// `is_noscope` if the peer was linked to a scope that has ended, in which case the peer is
-    /// left unchanged; `is_returned` if the test's `each` function failed.
+    /// restarted again. In addition: `ErrorKind::NoProc` if another restart of the peer is in
+    /// progress; `ErrorKind::NoScope` if the peer was linked to a scope that has ended, in which
+    /// case the peer is left unchanged; `is_returned` if the test's `each` function failed.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -76,11 +76,11 @@ impl Peer {
     /// and does not restore files that the peer has deleted.
     ///
     /// # Errors
-    /// `is_bad_option` if an option is invalid or cannot be changed; the peer then keeps running
-    /// with its old options. Other errors are the same as for `restart`.
+    /// `ErrorKind::BadOption` if an option is invalid or cannot be changed; the peer then keeps
+    /// running with its old options. Other errors are the same as for `restart`.
     ///
     /// If the new process fails to start, the peer is down and has the new options; pass the old
-    /// ones to go back. One such failure is also reported as `is_bad_option`: another server
+    /// ones to go back. One such failure is also reported as `ErrorKind::BadOption`: another server
     /// already satisfies the `ready` condition, which is tried after the old process has stopped.
     ///
     /// ```

@@ -63,8 +63,8 @@ use peer_node::distribution::{LocalNodeHandle, Node};
 ///   of the processes that the call waits for. It follows 8 calls, and 8 processes for each. It
 ///   says "monitors" where the monitors of a process leave open which one it waits for. This needs
 ///   the default feature `stacks`.
-/// - A reply beyond the option `frame_limit` fails with `is_too_large`. A larger message or print
-///   is dropped, with a note in the output. If one read of standard input, such as one line,
+/// - A reply beyond the option `frame_limit` fails with `ErrorKind::TooLarge`. A larger message or
+///   print is dropped, with a note in the output. If one read of standard input, such as one line,
 ///   exceeds that limit, it drops that input and returns `{error, emsgsize}`.
 ///
 /// # Behind ssh or docker
@@ -257,7 +257,7 @@ impl Erlang {
     /// Any user of this machine who guesses the cookie can run commands in the node. Prefer
     /// [`distributed`](Self::distributed).
     ///
-    /// The start fails with `is_bad_option` if this option is combined with
+    /// The start fails with `ErrorKind::BadOption` if this option is combined with
     /// [`cluster`](Self::cluster), because a cluster has its own cookie.
     ///
     /// ```

@@ -90,7 +90,7 @@ const TIMEOUT_VARIABLE: &str = "PEER_HOST_TIMEOUT";
 /// | have different values of `host` | succeeds |
 /// | have different values of `on` | succeeds, unless both lead to the same machine |
 /// | have different launchers in `exec`, such as `ssh db1` and `ssh db2`, or `docker run -h one` and `docker run -h two` | succeeds |
-/// | differ in none of these, or only by `PEER_PLACEMENT` or a test network | fails with `is_name_in_use` |
+/// | differ in none of these, or only by `PEER_PLACEMENT` or a test network | fails with `ErrorKind::NameInUse` |
 ///
 /// `host: "localhost"` and the name of this machine count as no `host`.
 ///

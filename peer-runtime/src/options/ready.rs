@@ -34,8 +34,8 @@ pub(crate) use url::{HttpRequest, ReadyUrl, UrlHost};
 ///
 /// This library checks the condition once before each start and restart, so that a server left over
 /// from an earlier run is not mistaken for the new one. If the condition already holds, the start
-/// fails with `is_bad_option` and spawns nothing. [`File`](Self::File) is an exception: if the file
-/// already exists, the start waits for it to change.
+/// fails with `ErrorKind::BadOption` and spawns nothing. [`File`](Self::File) is an exception: if
+/// the file already exists, the start waits for it to change.
 ///
 /// That check misses an earlier server that fails the first attempt and passes a later one, or that
 /// opens the file again for each write. Ports from [`free_port`](crate::free_port) and paths in
@@ -114,8 +114,8 @@ impl Ready {
     /// before they have read their whole configuration; use [`Line`](Self::Line) or
     /// [`Check`](Self::Check) for those.
     ///
-    /// The start fails with `is_bad_option`, before it spawns anything, if another process already
-    /// listens there.
+    /// The start fails with `ErrorKind::BadOption`, before it spawns anything, if another process
+    /// already listens there.
     pub fn Tcp(port: u16) -> Self {
         Self::TcpAt(Ipv4Addr::LOCALHOST, port)
     }
@@ -168,9 +168,9 @@ impl Ready {
     /// length. A socket file from an earlier run does not count. On Linux, `"@name"` is an abstract
     /// socket.
     ///
-    /// The start fails with `is_bad_option` if another process already listens on the socket, if
-    /// the peer runs on another host, or if the socket is abstract and the peer is in a test
-    /// network.
+    /// The start fails with `ErrorKind::BadOption` if another process already listens on the
+    /// socket, if the peer runs on another host, or if the socket is abstract and the peer is in a
+    /// test network.
     ///
     /// ```no_run
     /// use peer::prelude::*;
@@ -196,10 +196,10 @@ impl Ready {
     /// reports. `localhost` means 127.0.0.1 or `::1`. For a peer on another host or in a test
     /// network, `localhost` and 127.0.0.1 stand for [`Peer::ip`](crate::Peer::ip).
     ///
-    /// The start fails with `is_bad_option` if another process already listens on the port, if the
-    /// scheme is `https`, or if the URL has a host name and the peer is in a test network. For TLS
-    /// or HTTP/2, as on a gRPC port, use [`Tcp`](Self::Tcp), or [`Check`](Self::Check) with a
-    /// client. `Check` can also send the request through a proxy that is already running.
+    /// The start fails with `ErrorKind::BadOption` if another process already listens on the port,
+    /// if the scheme is `https`, or if the URL has a host name and the peer is in a test network.
+    /// For TLS or HTTP/2, as on a gRPC port, use [`Tcp`](Self::Tcp), or [`Check`](Self::Check) with
+    /// a client. `Check` can also send the request through a proxy that is already running.
     ///
     /// If the last request before the time-out got status 400 or a closed connection, the origin
     /// tries TLS and HTTP/2 on that port, so the failed start takes up to 2 s longer.

@@ -70,8 +70,8 @@ impl Connection {
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PeerDown {
-    /// The peer is down, and [`Peer::stop`](crate::Peer::stop) fails with `is_noproc`. In OTP's
-    /// terms, the control process that manages the peer ends too.
+    /// The peer is down, and [`Peer::stop`](crate::Peer::stop) fails with `ErrorKind::NoProc`. In
+    /// OTP's terms, the control process that manages the peer ends too.
     #[default]
     Stop,
     /// The peer is down, but [`Peer::stop`](crate::Peer::stop) still succeeds. In OTP's terms, the

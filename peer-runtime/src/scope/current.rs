@@ -179,9 +179,9 @@ fn replace_entered_scope(scope: Option<Scope>) -> Option<Scope> {
 /// first polled.
 ///
 /// # Errors
-/// Fails with `is_bad_option`, `is_name_in_use` or `is_boot_failed`. A boot failure includes the
-/// exit status or signal, the command line and the last output. Fails with `is_timeout` if the peer
-/// has not started within `wait_boot`.
+/// Fails with `ErrorKind::BadOption`, `ErrorKind::NameInUse` or `is_boot_failed`. A boot failure
+/// includes the exit status or signal, the command line and the last output. Fails with
+/// `is_timeout` if the peer has not started within `wait_boot`.
 ///
 /// ```
 /// # #[tokio::main] async fn main() -> peer::Result {
@@ -226,7 +226,7 @@ pub fn start(options: impl Into<StartOptions>) -> Start {
 /// a handle to it in a static, and a line says so. To share a server, use `#[peer::shared]` instead.
 ///
 /// # Errors
-/// The same errors as [`start`], and also `is_noscope` if the scope has ended.
+/// The same errors as [`start`], and also `ErrorKind::NoScope` if the scope has ended.
 ///
 /// ```
 /// # #[tokio::main] async fn main() -> peer::Result {
@@ -279,8 +279,8 @@ pub(super) fn start_labelled(options: StartOptions, label: Option<Arc<str>>) -> 
 /// the path of a symbolic link to its directory.
 ///
 /// # Errors
-/// Fails if the directory cannot be created. Fails with `is_noscope` after the scope has ended, and
-/// in a node that has not called `peer::node::enter`.
+/// Fails if the directory cannot be created. Fails with `ErrorKind::NoScope` after the scope has
+/// ended, and in a node that has not called `peer::node::enter`.
 ///
 /// ```
 /// # fn main() -> peer::Result {
@@ -317,7 +317,7 @@ pub fn priv_dir() -> Result<PathBuf, Error> {
 ///
 /// # Errors
 /// Fails if all ports are in use, or if the process has no free file descriptor. Fails with
-/// `is_noscope` in the same cases as [`priv_dir`].
+/// `ErrorKind::NoScope` in the same cases as [`priv_dir`].
 ///
 /// ```
 /// # fn main() -> peer::Result {

@@ -40,7 +40,7 @@ impl NetFault {
     /// ended.
     ///
     /// # Errors
-    /// Fails with `is_noscope` if the fault's test has ended.
+    /// Fails with `ErrorKind::NoScope` if the fault's test has ended.
     pub async fn heal(&self) -> Result<(), Error> {
         self.session.heal(Some(self.number)).await
     }

@@ -14,7 +14,7 @@ use super::fault::{self, NetFault, Operation, Overlap, Side};
 ///
 /// Each effect, such as a delay or a loss rate, applies separately to each direction between each
 /// pair of endpoints. If two faults set the same effect for a frame, the newer fault wins. An
-/// invalid value fails with `is_bad_option`, and changes nothing.
+/// invalid value fails with `ErrorKind::BadOption`, and changes nothing.
 ///
 /// ```no_run
 /// # use peer::prelude::*;

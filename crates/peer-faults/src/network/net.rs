@@ -25,8 +25,8 @@ use crate::switched::session::NetworkSession;
 /// accumulate, persist across restarts, and end with their test.
 ///
 /// Many methods take *sides*, which are the sets of nodes that a fault affects. Such a method fails
-/// with `is_bad_option`, and changes nothing, if a side is empty or contains a node of another
-/// network.
+/// with `ErrorKind::BadOption`, and changes nothing, if a side is empty or contains a node of
+/// another network.
 ///
 /// ```test_harness,no_run
 /// use peer::prelude::*;
@@ -192,13 +192,14 @@ impl Net {
     /// that this thread starts later. Other processes need [`forward`](Self::forward).
     ///
     /// # Errors
-    /// Fails with `is_not_available` if this machine does not allow creating a network, and with
-    /// `is_bad_option` if the scope already has a network.
+    /// Fails with `ErrorKind::NotAvailable` if this machine does not allow creating a network, and
+    /// with `ErrorKind::BadOption` if the scope already has a network.
     ///
     /// ```no_run
+    /// # use peer::ErrorKind;
     /// # async fn test() -> peer::Result {
     /// let net = match peer::Net::create().await {
-    ///     Err(error) if error.is_not_available() => peer::skip(error.to_string()),
+    ///     Err(error) if error.kind() == ErrorKind::NotAvailable => peer::skip(error.to_string()),
     ///     net => net?,
     /// };
     /// # Ok(()) }
@@ -241,7 +242,7 @@ impl Net {
     /// See [`Endpoint`].
     ///
     /// # Errors
-    /// `is_bad_option` if all 253 addresses are in use.
+    /// `ErrorKind::BadOption` if all 253 addresses are in use.
     pub fn reserve(&self) -> Result<Endpoint, Error> {
         self.operation("reserve").session.reserve_endpoint()
     }
