@@ -99,35 +99,27 @@ fn without_cargo_the_command_starts_the_executable_and_a_shell_can_run_it() {
 
 #[cfg(unix)] // Needs a POSIX shell.
 #[peer_test]
-fn the_command_has_a_chosen_toolchain_and_the_arguments_of_the_hosts_without_passwords() {
+fn the_command_has_a_chosen_toolchain_but_not_the_arguments_of_the_hosts() {
     let rerun_command = |toolchain_source: &str| {
         let folder = Folder::new();
         let mut subject = dumping(support::under_libtest!("fails_without_peers"), &folder);
-        let toolchain = format!("nightly-{}-unknown-linux-gnu", std::env::consts::ARCH);
         subject
             .env("CARGO_PKG_NAME", PACKAGE)
             .env("CARGO_MANIFEST_DIR", root().join("tests/fixtures"))
-            .env("RUSTUP_TOOLCHAIN", toolchain)
+            .env("RUSTUP_TOOLCHAIN", "nightly")
             .env("RUSTUP_TOOLCHAIN_SOURCE", toolchain_source)
-            .env(
-                "PEER_PLACEMENT_ARGS",
-                "--network=host -e DB_PASSWORD=tulip-4711",
-            );
+            // Nothing marks this value as a secret, so a report would not mask it.
+            .env("PEER_PLACEMENT_ARGS", "-e FLOWER=tulip-4711");
 
         let output = run(&mut subject).failed().text();
         assert!(!output.contains("tulip"), "{output}");
         let [(_, summary)] = bundles(&folder);
+        assert!(!summary.to_string().contains("tulip"), "{summary:#}");
         string(&summary["rerun"]).to_owned()
     };
 
-    support::says(
-        rerun_command("cli"),
-        &[
-            "PEER_PLACEMENT_ARGS='--network=host -e DB_PASSWORD=***",
-            " cargo +nightly test ",
-        ],
-    );
-    support::says(rerun_command("default"), &[" cargo test "]);
+    support::says(rerun_command("cli"), &["cargo +nightly test "]);
+    support::says(rerun_command("default"), &["cargo test "]);
 }
 
 #[peer_test]

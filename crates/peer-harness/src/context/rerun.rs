@@ -33,12 +33,12 @@ use crate::declare::Test;
 
 /// The environment variables that change a test's behavior. The rerun command includes the
 /// variables that are set. The URLs of existing databases are left out, because a report masks their
-/// passwords.
-const REPEATED_VARIABLES: [&str; 9] = [
+/// passwords. `PEER_PLACEMENT_ARGS` is left out, because it may hold secrets that a report does not
+/// know and cannot mask, as in `-e API_TOKEN=abc123`.
+const REPEATED_VARIABLES: [&str; 8] = [
     "PEER_CRASH_STATE",
     "PEER_NEMESIS",
     "PEER_PLACEMENT",
-    "PEER_PLACEMENT_ARGS",
     "PEER_TIMETRAP_FACTOR",
     "PEER_FAIL_ON_SKIP",
     "PEER_STRICT",
@@ -161,11 +161,21 @@ fn toolchain_argument() -> Option<String> {
         return None;
     }
     let toolchain = env::var("RUSTUP_TOOLCHAIN").ok()?;
+    let name = without_usual_host(&toolchain, env::consts::ARCH, env::consts::OS);
+    Some(format!("+{name}"))
+}
 
-    // Leave out the host, as in `-x86_64-apple-darwin`, so that other machines can run the command.
-    let host_start = format!("-{}-", env::consts::ARCH);
-    let channel = toolchain.split(&host_start).next()?;
-    Some(format!("+{channel}"))
+/// Removes the host from the name of a toolchain, so that other machines can run the command. A
+/// host that is not the usual one for `arch` and `os` stays, because the user may have chosen it.
+fn without_usual_host<'a>(toolchain: &'a str, arch: &str, os: &str) -> &'a str {
+    let system = match os {
+        "linux" => "unknown-linux-gnu",
+        "macos" => "apple-darwin",
+        "windows" => "pc-windows-msvc",
+        _ => return toolchain,
+    };
+    let suffix = format!("-{arch}-{system}");
+    toolchain.strip_suffix(suffix.as_str()).unwrap_or(toolchain)
 }
 
 /// The command that runs this executable directly, without cargo or nextest.
@@ -239,6 +249,27 @@ mod tests {
             package: "kv".into(),
             flags: vec!["--lib".into()],
             profile: profile.into(),
+        }
+    }
+
+    #[test]
+    fn a_toolchain_loses_only_the_usual_host() {
+        for (toolchain, os) in [
+            ("stable-x86_64-unknown-linux-gnu", "linux"),
+            ("stable-x86_64-apple-darwin", "macos"),
+            ("stable-x86_64-pc-windows-msvc", "windows"),
+        ] {
+            assert_eq!(without_usual_host(toolchain, "x86_64", os), "stable");
+        }
+
+        for (toolchain, os) in [
+            ("stable-x86_64-pc-windows-gnu", "windows"),
+            ("stable-x86_64-unknown-linux-musl", "linux"),
+            ("stable-aarch64-apple-darwin", "macos"),
+            ("stable-x86_64-unknown-freebsd", "freebsd"),
+            ("my-x86_64-build", "linux"),
+        ] {
+            assert_eq!(without_usual_host(toolchain, "x86_64", os), toolchain);
         }
     }
 
