@@ -54,6 +54,7 @@ impl TranscriptEntry {
     }
 
     /// Appends the fragment `next` to this fragment, if it continues it. Returns whether it did.
+    /// The extended fragment has the time of `next`.
     fn try_extend(&mut self, next: &Self) -> bool {
         let (TranscriptContent::Output(excerpt), TranscriptContent::Output(next_excerpt)) =
             (&mut self.content, &next.content)
@@ -66,6 +67,7 @@ impl TranscriptEntry {
 
         let is_extended = excerpt.try_extend(next_excerpt);
         if is_extended {
+            self.at = next.at;
             self.text_bytes += next.text_bytes;
         }
         is_extended

@@ -7,12 +7,13 @@ use peer_report::facts::line::{Line, LineKind};
 
 use super::log::{NodeLog, TranscriptContent, TranscriptEntry};
 use crate::output::excerpt::JournalExcerpt;
+use crate::output::journal::OutputSource;
 use crate::output::line_splitter::LineSplitter;
 
 /// Returns the lines of a node, of which all but the newest `min_lines` may be left out.
 ///
-/// A complete line has the time of its line break. An unfinished line has the time at which it
-/// began, so that it precedes a failure that happened while it grew.
+/// A complete line has the time of its line break. An unfinished line has the time of its last
+/// read, so that a test sees what a peer has added to it, even if the line began before that test.
 pub(super) fn make_lines(log: NodeLog, max_line_bytes: usize, min_lines: usize) -> Vec<Line> {
     let needed_entries = &log.entries[first_needed_entry(&log.entries, min_lines)..];
     let mut replay = Replay {
@@ -24,6 +25,7 @@ pub(super) fn make_lines(log: NodeLog, max_line_bytes: usize, min_lines: usize) 
         has_gap: needed_entries.len() < log.totals.entries,
         gap_end: None,
         is_continuous: [false; 2],
+        last_read_at: [Duration::ZERO; 2],
     };
     for entry in needed_entries {
         replay.add_entry(entry);
@@ -57,6 +59,8 @@ struct Replay<'a> {
     gap_end: Option<Duration>,
     /// For each of the two output streams, whether its previous entry has been replayed.
     is_continuous: [bool; 2],
+    /// For each of the two output streams, the time of its last replayed entry.
+    last_read_at: [Duration; 2],
 }
 
 impl Replay<'_> {
@@ -90,6 +94,8 @@ impl Replay<'_> {
     }
 
     fn add_output(&mut self, entry: &TranscriptEntry, excerpt: &JournalExcerpt, bytes: &[u8]) {
+        self.last_read_at[excerpt.source as usize] = entry.at;
+
         let mut add_line = |line: Vec<u8>, _began_at| {
             let text = line.strip_suffix(b"\n").unwrap_or(&line);
             self.lines
@@ -101,8 +107,14 @@ impl Replay<'_> {
 
     fn add_unfinished_lines(&mut self, is_shown: bool) {
         for line in self.take_splitter().finish() {
+            let source = if line.is_stderr() {
+                OutputSource::Stderr
+            } else {
+                OutputSource::Console
+            };
+            let at = self.last_read_at[source as usize];
             self.lines
-                .push(output_line(self.node, line.time(), line.bytes(), is_shown));
+                .push(output_line(self.node, at, line.bytes(), is_shown));
         }
     }
 

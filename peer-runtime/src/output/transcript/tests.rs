@@ -49,7 +49,7 @@ fn a_report_has_the_lines_that_were_shown_live() {
     ];
     assert_eq!(*shown.lock(), live);
 
-    // In a report, an unfinished line stands where it began.
+    // In a report, an unfinished line stands where its last part arrived.
     let expected = [live[0], live[3], live[1], live[2], "a | two", "a | last"];
     let lines = transcript.logged_lines_with([], LogAccess::Take, usize::MAX);
     assert_eq!(texts(&lines), expected);
@@ -142,6 +142,31 @@ fn the_unfinished_line_of_a_running_process_is_listed_and_can_go_on() {
         texts(&transcript.logged_lines()),
         ["a | [peer] paused", "a | Name: Joe"]
     );
+}
+
+#[test]
+fn an_unfinished_line_has_the_time_of_its_last_read() {
+    // The two parts of the line share an entry of the log, unless their own node prints in between.
+    for ticker in ["a", "b"] {
+        let group = Transcript::for_test(None);
+        let print = printer(&group, "a", Journal::default());
+        let tick = printer(&group, ticker, Journal::default());
+        print(OutputSource::Console, "> ");
+
+        let test = Transcript::for_test(None);
+        tick(OutputSource::Stderr, "tick\n");
+        print(OutputSource::Console, "FATAL: disk full");
+        group.add_fault("a", "killed");
+        group.flush_node("a");
+
+        let expected = [
+            format!("{ticker} | tick"),
+            "a | > FATAL: disk full".to_owned(),
+            "a | [peer] killed".to_owned(),
+        ];
+        let lines = test.logged_lines_with([&group], LogAccess::Copy, usize::MAX);
+        assert_eq!(texts(&lines), expected);
+    }
 }
 
 #[test]
