@@ -178,11 +178,15 @@ fn first_cause_json<'a>(diagnosis: &'a Diagnosis, attempt: &Attempt) -> Option<J
 }
 
 /// Describes the facts about the nodes in place of a cause. Returns `None` if the failure states
-/// its own cause, or if the facts show no trouble.
+/// its own cause or needs none, or if the facts show no trouble.
 fn unknown_cause_json<'a>(diagnosis: &Diagnosis, attempt: &Attempt) -> Option<JsonObject<'a>> {
     let states_own_cause = attempt.evidence.as_ref()?.symptom.states_own_cause;
+    let needs_no_cause = attempt
+        .problem
+        .as_ref()
+        .is_some_and(|problem| !problem.may_have_cause());
     let has_trouble = diagnosis.missing_actors.is_some() || diagnosis.facts.has_trouble();
-    if states_own_cause || !has_trouble {
+    if states_own_cause || needs_no_cause || !has_trouble {
         return None;
     }
 

@@ -133,6 +133,7 @@ fn an_unnoticed_crash_has_the_messages_of_its_peer() {
         let failed = FailedRun::of(subject);
         says(failed.cause(), &["`api` logged", "no variable BROKER"]);
         assert!(!failed.cause().contains("no index"), "{}", failed.cause());
+        assert_eq!(failed.summary.get("first_cause"), None);
     }
 }
 
@@ -140,6 +141,7 @@ fn an_unnoticed_crash_has_the_messages_of_its_peer() {
 fn a_strict_warning_has_the_messages_of_all_peers() {
     let failed = FailedRun::of(under_libtest!("has_a_strict_warning"));
     says(failed.cause(), &["`api` warned", "no index"]);
+    assert_eq!(failed.summary.get("first_cause"), None);
 }
 
 #[peer_test]
