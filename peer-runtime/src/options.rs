@@ -743,7 +743,8 @@ impl StartOptions {
     /// `post_process_args`.
     ///
     /// The function gets the leading arguments of [`exec`](Self::exec), those that this library
-    /// adds, and [`args`](Self::args). What it leaves out is lost.
+    /// adds, and [`args`](Self::args). What it leaves out is lost, except for some flags of an
+    /// Erlang node.
     ///
     /// ```no_run
     /// use std::ffi::OsString;
@@ -767,9 +768,17 @@ impl StartOptions {
     /// differ for each start. So the function runs again at each restart. It runs in the peer's
     /// scope, but on another thread, and its panic makes the start fail with `is_bad_option`.
     ///
-    /// Its result is changed in only two cases. `ssh` gets `-oControlMaster=no` in front. And if
-    /// the function joins those flags without quotes, a path among them that needs quotes gets
-    /// them.
+    /// Its result is changed in only three cases:
+    /// - If it lacks one of those flags, or has another value for it, the flag is put back after
+    ///   `-user peer`, also inside a shell command. If these two words are missing, or are quoted
+    ///   one by one, the start fails with `is_bad_option`. Those flags include `-start_epmd false`,
+    ///   and a first `-config` that restricts the address on which the node listens.
+    /// - If the function joins those flags without quotes, a path among them that needs quotes gets
+    ///   them.
+    /// - `ssh` gets `-oControlMaster=no` in front.
+    ///
+    /// Pass flags of `erl` with `Erlang::flags`. The node's files are written before the function
+    /// runs, so a flag that it adds does not replace the value in the `vm.args` of a release.
     pub fn post_process_args(
         mut self,
         post: impl Fn(Vec<OsString>) -> Vec<OsString> + Send + Sync + 'static,

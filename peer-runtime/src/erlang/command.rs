@@ -21,7 +21,7 @@ mod variables;
 
 pub(crate) use release::{OtpRelease, REPLACED_KEYS};
 pub(crate) use start_flags::{
-    ClusterSettings, ErlangNodeName, OriginFlag, StartFlags, interface_config,
+    ANCHOR_ARGS, ClusterSettings, ErlangNodeName, OriginFlag, StartFlags, interface_config,
 };
 pub(crate) use variables::node_env_var;
 
@@ -126,7 +126,7 @@ fn erl_command(erlang: &Erlang, options: &ResolvedOptions) -> Result<Exec, Erlan
     let mut args = vec![OsString::from("-noshell")];
     // These arguments hand the node to OTP's `peer` module. They also mark the place at which the
     // flags of each start are inserted.
-    args.extend(start_flags::ANCHOR_ARGS.map(OsString::from));
+    args.extend(ANCHOR_ARGS.map(OsString::from));
     if options.connection != Connection::StandardIo {
         // Without this flag, newer OTP releases use the node's own standard I/O instead of sending
         // I/O through the control connection.

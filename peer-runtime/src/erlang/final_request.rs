@@ -12,7 +12,7 @@ use peer_base::text::secrets;
 use peer_node::diag::error::Error;
 use peer_node::diag::panic;
 
-use super::command::StartFlags;
+use super::command::{ANCHOR_ARGS, StartFlags};
 use crate::options::PostProcessArgs;
 use crate::os;
 use crate::process::client::SpawnRequest;
@@ -35,7 +35,8 @@ pub(super) async fn build(
         // The function may have added a password.
         secrets::add_from_arguments(&request.args);
         launch::check_processed_args(&request.args, options)?;
-        quote_joined_flags(&mut request.args, &start_flags.flags(&base.args));
+        let flags = start_flags.flags(&request.args);
+        restore_flags(&mut request.args, &flags).map_err(Error::bad_option)?;
     } else if let Some(ssh) = ssh {
         // Quote the arguments of `erl`, which follow those of `exec`, because `ssh` joins them into
         // one command for the remote shell.
@@ -74,6 +75,66 @@ async fn post_process(
         };
         Error::bad_option(format!("`post_process_args` {problem}"))
     })
+}
+
+/// Makes sure that `args`, the result of the user's function, passes each of `flags` to `erl`.
+/// Without them, a node may listen on all interfaces, start an EPMD daemon, or miss its origin.
+fn restore_flags(args: &mut Vec<OsString>, flags: &[OsString]) -> Result<(), String> {
+    let line = without_quoting(args);
+    let mut missing: Vec<OsString> = Vec::new();
+    // Each chunk is a flag with its values.
+    for flag in flags.chunk_by(|_, next| !next.as_bytes().starts_with(b"-")) {
+        if line.contains(without_quoting(flag).as_str()) {
+            quote_joined_flags(args, flag);
+        } else {
+            missing.extend_from_slice(flag);
+        }
+    }
+
+    if missing.is_empty() || insert_after_anchor(args, &missing) {
+        return Ok(());
+    }
+    Err(format!(
+        "the result of `post_process_args` lacks the flag `{}` with the value that the node \
+         needs: keep it, or keep `-user peer` without quotes, after which it is put back",
+        missing[0].to_string_lossy()
+    ))
+}
+
+/// Returns the letters, digits and hyphens of `words`, which joining and quoting do not change.
+fn without_quoting(words: &[OsString]) -> String {
+    let mut text = words.join(OsStr::new("")).to_string_lossy().into_owned();
+    text.retain(|character| character.is_ascii_alphanumeric() || character == '-');
+    text
+}
+
+/// Inserts `flags` after [`ANCHOR_ARGS`], which may be arguments or a part of a shell command.
+/// Returns `false` if they are neither.
+fn insert_after_anchor(args: &mut Vec<OsString>, flags: &[OsString]) -> bool {
+    let anchor_start = args
+        .windows(ANCHOR_ARGS.len())
+        .position(|words| words == ANCHOR_ARGS);
+    if let Some(start) = anchor_start {
+        let end = start + ANCHOR_ARGS.len();
+        args.splice(end..end, flags.iter().cloned());
+        return true;
+    }
+
+    let anchor = ANCHOR_ARGS.join(" ");
+    for arg in args {
+        if let Some(start) = os::find_bytes(arg.as_bytes(), anchor.as_bytes()) {
+            let (before, after) = arg.as_bytes().split_at(start + anchor.len());
+            let mut command = OsString::from_vec(before.to_vec());
+            for flag in flags {
+                command.push(" ");
+                command.push(shell_quote(flag));
+            }
+            command.push(OsStr::from_bytes(after));
+            *arg = command;
+            return true;
+        }
+    }
+    false
 }
 
 /// Quotes `flags` in each argument that has them joined with spaces and without any quoting.
@@ -129,6 +190,57 @@ mod tests {
             after_quoting(joined, ["-pa", "/my lib"]),
             ["-c", "erl -user peer -pa '/my lib' -x"]
         );
+    }
+
+    fn after_restoring(args: &[&str]) -> Result<Vec<OsString>, String> {
+        let flags = ["-start_epmd", "false", "-config", "/my ip"].map(OsString::from);
+        let mut args: Vec<OsString> = args.iter().map(OsString::from).collect();
+        restore_flags(&mut args, &flags)?;
+        Ok(args)
+    }
+
+    #[test]
+    fn a_replaced_flag_is_put_back_before_that_of_the_user() {
+        let args = ["-user", "peer", "-start_epmd", "false", "-config", "own"];
+        assert_eq!(
+            after_restoring(&args).unwrap(),
+            [
+                "-user",
+                "peer",
+                "-config",
+                "/my ip",
+                "-start_epmd",
+                "false",
+                "-config",
+                "own"
+            ]
+        );
+    }
+
+    #[test]
+    fn a_shell_command_gets_the_flags_that_it_lacks() {
+        for command in ["erl -user peer -x", "erl -user peer -config /my ip -x"] {
+            assert_eq!(
+                after_restoring(&["-c", command]).unwrap(),
+                ["-c", "erl -user peer -start_epmd false -config '/my ip' -x"]
+            );
+        }
+    }
+
+    #[test]
+    fn a_quoted_flag_is_not_missing() {
+        for command in [
+            "erl '-user' 'peer' '-start_epmd' 'false' '-config' '/my ip'",
+            r"erl -user peer -start_epmd false -config /my\ ip",
+        ] {
+            assert_eq!(after_restoring(&[command]).unwrap(), [command]);
+        }
+    }
+
+    #[test]
+    fn a_flag_that_cannot_be_put_back_is_named() {
+        let problem = after_restoring(&["-start_epmd", "false"]).unwrap_err();
+        assert!(problem.contains("`-config`"), "{problem}");
     }
 
     #[test]

@@ -1,6 +1,5 @@
 //! Reports the result of a boot to the code that waits for it.
 
-use std::ffi::OsString;
 use std::time::Duration;
 
 use peer_base::diag::reason::Reason;
@@ -173,10 +172,7 @@ fn phase_of_silent_erlang_node(peer: &Incarnation, reason: &Reason) -> Option<Bo
 
     let options = &peer.identity.options;
     if options.connection.is_distribution() {
-        // `post_process_args` may have dropped this flag, without which the node joins nothing.
-        let has_flag = |word: &OsString| word.to_string_lossy().contains("-origin");
-        let knows_origin = peer.identity.command_line.iter().any(has_flag);
-        return knows_origin.then_some(BootPhase::JoiningCluster);
+        return Some(BootPhase::JoiningCluster);
     }
 
     let is_starting_applications = *reason == Reason::BootTimeout && peer.erlang.has_booted();

@@ -11,7 +11,7 @@ use crate::process::client::SpawnRequest;
 
 /// The per-start flags are inserted after these arguments. They thus precede the user's flags,
 /// which can override them.
-pub(super) const ANCHOR_ARGS: [&str; 2] = ["-user", "peer"];
+pub(crate) const ANCHOR_ARGS: [&str; 2] = ["-user", "peer"];
 
 /// The paths and settings that the origin has prepared for one start of an Erlang node.
 #[derive(Debug, Default)]
