@@ -80,7 +80,8 @@ pub(crate) enum BootPhase {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BootSpecFate {
     Read,
-    /// Nothing has read it, although the wrapper in `exec` names an executable that would.
+    /// Nothing has read it, although the wrapper in `exec` names an executable that would. The
+    /// wrapper has not started that executable, or has not passed its standard input on.
     WithheldByWrapper,
     /// Nothing has read it for an unknown reason, or the origin cannot tell.
     Unknown,
@@ -212,8 +213,9 @@ impl DownInBoot {
                 if self.boot_spec_fate == BootSpecFate::WithheldByWrapper =>
             {
                 "the node has not read its settings, which it gets on standard input with every \
-                 connection. The wrapper in `exec` must run it in the foreground and pass its \
-                 standard input on, which `run_erl`, `</dev/null` and `&` do not"
+                 connection. Either the wrapper in `exec` did not start it (see the wrapper's \
+                 output), or it did not pass its standard input on, as with `run_erl`, \
+                 `</dev/null` and `&`"
             }
             // Give these hints only after exit status 0 or a timeout. Any other exit status or a
             // signal means that the executable itself has failed.

@@ -6,6 +6,7 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::time::Duration;
 
+use peer_base::os::file::is_program;
 use peer_base::util::timeouts::Deadline;
 use peer_node::protocol::wire::NODE_WITH_MAIN_ARG;
 
@@ -56,9 +57,10 @@ fn lacks_node_runtime(pid: u32, program: &Path) -> bool {
             .is_ok_and(|is_found| !is_found)
 }
 
-/// Whether `path` is a regular file that has the argument for which every node looks.
+/// Whether `path` is an executable file that has the argument for which every node looks. No other
+/// file is read, because it may be huge, such as a disk image.
 pub(super) fn contains_node_runtime(path: &Path) -> bool {
-    path.is_file() && file_contains(path, NODE_WITH_MAIN_ARG.as_bytes()).unwrap_or(false)
+    is_program(path) && file_contains(path, NODE_WITH_MAIN_ARG.as_bytes()).unwrap_or(false)
 }
 
 /// Whether the process executes `program` directly, as opposed to an interpreter that runs

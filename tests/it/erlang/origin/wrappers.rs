@@ -171,6 +171,6 @@ async fn run_erl_keeps_the_settings_from_a_rust_node() {
     let error = refused(peer::start_link(node)).await.to_string();
     says(&error, &["standard input"]);
     // The portable back end cannot tell the two causes apart, and names both.
-    let is_portable = option_env!("PEER_BUILD_PORTABLE").is_some();
+    let is_portable = !cfg!(target_os = "linux") || option_env!("PEER_BUILD_PORTABLE").is_some();
     assert_eq!(error.contains("enter()"), is_portable, "{error}");
 }

@@ -178,6 +178,15 @@ async fn a_wrapper_that_takes_away_standard_input_is_named() {
 
 #[cfg(unix)] // Needs a POSIX shell.
 #[peer_test]
+async fn a_wrapper_that_fails_by_itself_is_named() {
+    skip_on_portable_back_end();
+    let start = ct_peer!({ exec: prefix("exit 1"), connection: Connection::Tcp(0) });
+    let error = support::refused(start).await.to_string();
+    says(&error, &["the wrapper in `exec` did not start it"]);
+}
+
+#[cfg(unix)] // Needs a POSIX shell.
+#[peer_test]
 async fn a_wrapper_that_reads_standard_input_is_not_blamed() {
     skip_on_portable_back_end();
     // To the origin, this looks like an executable that reads its settings and never calls `enter`.
