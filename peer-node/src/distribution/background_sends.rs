@@ -34,3 +34,41 @@ impl BackgroundSends {
         Some(messages)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn message(node: &'static str, number: u8) -> WaitingMessage {
+        let to = Pid {
+            node: Atom::new(node),
+            id: 1,
+            serial: 0,
+            creation: 1,
+        };
+        let payload = vec![number];
+        WaitingMessage { to, payload }
+    }
+
+    fn take_numbers(sends: &mut BackgroundSends, node: &'static str) -> Option<Vec<u8>> {
+        let messages = sends.take(&Atom::new(node))?;
+        Some(messages.iter().map(|message| message.payload[0]).collect())
+    }
+
+    #[test]
+    fn one_task_for_each_node_takes_its_messages_in_order() {
+        let mut sends = BackgroundSends::default();
+        assert!(sends.add(message("a", 1)));
+        assert!(sends.add(message("b", 2)));
+        assert!(!sends.add(message("a", 3)));
+        assert_eq!(take_numbers(&mut sends, "a"), Some(vec![1, 3]));
+
+        // The task is still sending what it has taken, and a second task could overtake it.
+        assert!(!sends.add(message("a", 4)));
+        assert_eq!(take_numbers(&mut sends, "a"), Some(vec![4]));
+
+        assert_eq!(take_numbers(&mut sends, "a"), None);
+        assert!(sends.add(message("a", 5)));
+        assert_eq!(take_numbers(&mut sends, "b"), Some(vec![2]));
+    }
+}
