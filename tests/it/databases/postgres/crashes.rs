@@ -71,7 +71,8 @@ async fn a_report_has_no_error_of_another_test() {
     let mut test = subject_without_limit!("fails_after_the_error_of_a_neighbour");
     test.env("PEER_FULL_REPORT", "1");
 
-    let text = run_to_the_end(&mut test).failed().text();
+    // Standard error has the live output of the server, with the lines of all tests.
+    let text = run_to_the_end(&mut test).failed().stdout;
     says(&text, &["a wrong order", r#"relation "mine""#]);
     assert!(!text.contains("theirs"), "{text}");
     assert!(!text.contains("\ninitdb-"), "{text}");
