@@ -157,12 +157,12 @@ pub fn from_message_pack<T: DeserializeOwned>(mut bytes: &[u8]) -> Result<T, Cod
     reject_extra_bytes(value, bytes)
 }
 
-/// Like [`from_message_pack`], but also finds what `T` drops.
+/// Like [`from_message_pack`], but also finds what `T` drops from a small value.
 pub fn decode_message_pack<T: DeserializeOwned>(bytes: &[u8]) -> Result<Decoded<T>, CodecError> {
-    Ok(Decoded {
-        value: from_message_pack(bytes)?,
-        change: value::message_pack::change_on_reading::<T>(bytes),
-    })
+    match value::message_pack::decode_translated(bytes) {
+        Some(decoded) => Ok(decoded),
+        None => from_message_pack(bytes).map(Decoded::unchanged),
+    }
 }
 
 pub fn from_term<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {

@@ -24,10 +24,11 @@
 //! A type can accept a value without keeping all of it. So each decoder also returns the most
 //! serious [`ValueChange`] that it has found, and its caller reports that. A value that was written
 //! as the same type is encoded again and compared, in `difference`. Otherwise, the reader's
-//! `sightings` show what a struct or an enum has dropped, and a `probe` shows it for the types that
-//! serde reads through a buffer.
-
-use std::any::type_name;
+//! `sightings` show what a struct or an enum has dropped. What a type drops from serde's buffer is
+//! invisible, apart from the case in `flattened`.
+//!
+//! No check gives a type a value that was not sent, because its `Deserialize` may panic, and its
+//! `Drop` may have effects.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -36,10 +37,10 @@ mod change;
 mod difference;
 mod error;
 mod fingerprint;
+mod flattened;
 mod inspect;
 pub mod message_pack;
 mod outline;
-mod probe;
 mod reader;
 mod sightings;
 mod spelling;
@@ -52,7 +53,7 @@ pub use error::ValueError;
 use fingerprint::{Order, fingerprint};
 pub use inspect::{describe, is_err, is_negative};
 use reader::{Ambiguities, Presentation, ValueReader};
-use sightings::Sightings;
+use sightings::{IgnoredField, Sightings};
 pub use token::MAX_DEPTH;
 use writer::ValueWriter;
 
@@ -162,10 +163,12 @@ pub fn decode_and_compare<T: Serialize + DeserializeOwned>(
 
     let reading = fallback?;
     let change = match (written_as, encode(&reading.value)) {
-        (WrittenAs::SameType, Ok(arrived)) => {
+        // A value that differs each time, such as the age of an `Instant`, cannot be compared.
+        (WrittenAs::SameType, Ok(arrived)) if reading.encodes_to(&arrived) => {
             explain_difference(bytes, &arrived, &reading.sightings)
         }
-        _ => reading.change(bytes),
+        (WrittenAs::SameType, Ok(_)) => None,
+        _ => reading.sightings.change(bytes),
     };
     Ok(reading.with_change(change))
 }
@@ -202,31 +205,15 @@ struct Reading<T> {
     sightings: Sightings,
 }
 
-impl<T: DeserializeOwned> Reading<T> {
+impl<T> Reading<T> {
     fn with_change(self, change: Option<ValueChange>) -> Decoded<T> {
         let value = self.value;
         Decoded { value, change }
     }
 
     fn into_decoded(self, bytes: &[u8]) -> Decoded<T> {
-        let change = self.change(bytes);
+        let change = self.sightings.change(bytes);
         self.with_change(change)
-    }
-
-    /// Finds what the type has dropped or guessed, without encoding the value again.
-    fn change(&self, bytes: &[u8]) -> Option<ValueChange> {
-        let ignored = self.sightings.ignored_fields(bytes);
-        let seen = self.sightings.change(bytes, &ignored);
-        if !self.ambiguities.has_untyped_read {
-            return seen;
-        }
-
-        let names: Vec<_> = ignored.iter().map(|field| field.name).collect();
-        let accepts = |probe: &[u8]| read::<T>(probe, self.presentation).is_ok();
-        let probed = probe::find_dropped_field(bytes, &names, type_name::<T>(), &accepts);
-        seen.into_iter()
-            .chain(probed)
-            .min_by_key(|change| change.kind.rank())
     }
 }
 
@@ -304,9 +291,9 @@ fn find_wrong_default<T: Serialize>(value: &T, sent: &[u8]) -> Option<ValueChang
         return None;
     }
 
-    // Such a field is no longer left out, so the encoding grows.
+    // Such a field is no longer left out, and no value is shorter than its placeholder.
     let arrived = encode(value).ok()?;
-    if arrived.len() <= sent.len() {
+    if arrived == sent || arrived.len() < sent.len() {
         return None;
     }
     let found = differences(sent, &arrived);
@@ -314,20 +301,26 @@ fn find_wrong_default<T: Serialize>(value: &T, sent: &[u8]) -> Option<ValueChang
     Some(change_at(difference, ChangeKind::Altered))
 }
 
-/// Names the place at which a value of the same type has changed. A field that its struct is not
-/// meant to read, as with `skip_deserializing`, comes last.
+/// Names the most serious change of a value of the same type.
 fn explain_difference(sent: &[u8], arrived: &[u8], sightings: &Sightings) -> Option<ValueChange> {
     let ignored = sightings.ignored_fields(sent);
-    let is_surplus = |difference: &Difference<'_>| {
-        ignored.iter().any(|field| {
-            field.kind == Some(ChangeKind::Surplus) && difference.names.contains(&field.name)
-        })
-    };
+    differences(sent, arrived)
+        .iter()
+        .map(|difference| change_at(difference, classify(difference, &ignored)))
+        .min_by_key(|change| change.kind.rank())
+}
 
-    let found = differences(sent, arrived);
-    match found.iter().find(|difference| !is_surplus(difference)) {
-        Some(difference) => Some(change_at(difference, ChangeKind::Altered)),
-        None => Some(change_at(found.first()?, ChangeKind::Surplus)),
+fn classify(difference: &Difference<'_>, ignored: &[IgnoredField<'_>]) -> ChangeKind {
+    let ignored_as = ignored
+        .iter()
+        .find(|field| difference.names.contains(&field.name))
+        .map(|field| &field.kind);
+    match ignored_as {
+        // The struct is not meant to read the field, as with `skip_deserializing`. If the struct
+        // seems to lack another field, that is an alias.
+        Some(ChangeKind::Surplus | ChangeKind::Dropped { .. }) => ChangeKind::Surplus,
+        None if difference.is_changed_scalar => ChangeKind::ChangedScalar,
+        _ => ChangeKind::Altered,
     }
 }
 

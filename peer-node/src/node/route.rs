@@ -37,6 +37,7 @@ pub fn new_mailboxes() -> Arc<Mailboxes> {
         unopened_mailbox: |awaited, unopened| {
             extension::get().report_unopened_mailbox(awaited, unopened);
         },
+        is_node: || runtime::get().is_some(),
     };
     let mailboxes = Arc::new(Mailboxes::new(os::build_id(), reporters));
 

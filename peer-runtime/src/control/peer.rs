@@ -135,6 +135,10 @@ impl Peer {
     /// direction beside `flatten` or `tag`, an untagged enum whose earlier variant fits, too, and a
     /// `default` other than the value that `skip_serializing_if` leaves out.
     ///
+    /// If a number, a string or a `bool` has only become another one, the test gets a note, because
+    /// a type may do that on purpose. It still gets a warning if a struct reads that field under
+    /// another spelling, or if the field was left out.
+    ///
     /// A mailbox and the result of [`apply`](Self::apply) cannot encode a value again, because
     /// their types need no `Serialize`. The arguments of `apply` may have other types than the
     /// parameters. In these three cases, `peer` finds the fields that the receiving type drops or
@@ -143,7 +147,7 @@ impl Peer {
     /// | the receiving type | the test gets |
     /// |---|---|
     /// | drops `leaderId`, and reads `leader_id` | a warning |
-    /// | drops a field, and may lack another one, or is flattened, tagged or untagged | a note |
+    /// | drops a field, and may lack another one | a note |
     /// | drops a field, and has all that it reads | a note; nothing for a result of `apply`, or a message from another build to the test |
     /// | accepts an unknown variant, as with `#[serde(other)]` | a note |
     /// | is that of a mailbox, and matches a renamed field by its position | a note |
@@ -154,14 +158,24 @@ impl Peer {
     /// These changes are not noticed:
     /// - A field that is never sent gets its default. That applies to `skip`, to
     ///   `skip_serializing`, and to a field that the other build does not have.
-    /// - The type's own code changes the value, as with `deserialize_with`, or writes two variants
-    ///   of an untagged enum alike.
+    /// - The type writes two variants of an untagged enum alike, or writes something else each
+    ///   time, such as the age of an `Instant`.
+    /// - The type's own code changes the value, as with `deserialize_with`. A call notices that only
+    ///   if it compares the value for another reason: some part of it is flattened, tagged,
+    ///   untagged or a `serde_json::Value`, or has a name that its type does not read.
     /// - The `default` of a left-out field is compared only in a call, and up to 32 KiB.
-    /// - In the three cases above, a flattened, tagged or untagged type is checked only for dropped
-    ///   fields, and only in values up to 32 KiB. So bytes also fit a list of numbers in an
-    ///   untagged enum, a flattened map can take a renamed field, and an unknown `tag` can select
-    ///   the `other` variant. Each new list of field names costs further decodings, which stop for
-    ///   a type after 1 MiB or 2,048 of them.
+    /// - In the three cases above, nothing is checked inside an internally tagged enum, an untagged
+    ///   enum or a flattened field. So such a type can drop a field, bytes also fit a list of
+    ///   numbers in an untagged enum, and an unknown `tag` can select the `other` variant.
+    /// - In those cases, a struct that has a `flatten` field is checked only for one mistake, and
+    ///   only in values up to 32 KiB: one of its own fields, with a name in snake case or camel
+    ///   case, is missing, and another spelling of that name was sent. That is a warning even if a
+    ///   flattened map takes the field.
+    /// - Erlang terms are not checked, whether they are arguments, results or messages.
+    /// - The MessagePack of [older releases](Self::apply) is checked only up to 32 KiB, and not at
+    ///   all in the arguments from an older origin.
+    /// - A node of another build than its origin reports only its first 1,024 warnings, and as many
+    ///   notes.
     /// - In a mailbox, a variant whose `alias` is the name of a later variant can take that
     ///   variant's place, as in JSON.
     #[doc(alias("rpc", "erpc"))]
@@ -205,8 +219,8 @@ impl Peer {
     ///
     /// Arguments and results are encoded with their field names, so that the two builds may differ.
     /// The same [values](Self::call) arrive as with `call`, if their types read the names that they
-    /// write. `R` may have only some of the result's fields. Any other field that a type drops is a
-    /// warning or a note, as `call` describes.
+    /// write. `R` may have only some of the result's fields. `call` describes which other dropped
+    /// fields are a warning or a note, and which are not noticed.
     ///
     /// A server that was built with release 5c6e9f81 or an older one gets MessagePack, which turns
     /// `Some(None)` and `Some(())` into `None`. The test gets a warning if it sends such a value,

@@ -13,15 +13,18 @@ pub struct ValueChange {
     pub kind: ChangeKind,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ChangeKind {
     /// The value that has arrived encodes to something else than was sent.
     Altered,
+    /// A number, a string or the like has become another one of its type. The type's own code may
+    /// do that on purpose, as with a `deserialize_with` that rounds.
+    ChangedScalar,
     /// The receiving type has dropped the field, and reads another spelling of its name.
     Misspelled { read_as: String },
     /// The receiving type has dropped the field. `missing` is a name that it reads, and that was
     /// not sent. That may be just an alias.
-    Dropped { missing: Option<String> },
+    Dropped { missing: String },
     /// The receiving type has dropped the field, and has got every field that it reads.
     Surplus,
     /// The receiving type has accepted a variant whose name it does not declare.
@@ -76,19 +79,21 @@ impl fmt::Display for ValueChange {
                 "differs from what was sent; the serde attributes of its type do not read what \
                  they write",
             ),
+            ChangeKind::ChangedScalar => f.write_str(
+                "differs from what was sent; its type changes it, or does not read it and uses a \
+                 default",
+            ),
             ChangeKind::Misspelled { read_as } => write!(
                 f,
                 "was dropped, because the receiving type calls it `{read_as}`; use one name on \
                  both sides, or add `#[serde(alias = ..)]`"
             ),
-            ChangeKind::Dropped {
-                missing: Some(missing),
-            } => write!(
+            ChangeKind::Dropped { missing } => write!(
                 f,
                 "was dropped, because the receiving type does not read it; that type reads \
                  `{missing}`, which was not sent"
             ),
-            ChangeKind::Dropped { missing: None } | ChangeKind::Surplus => {
+            ChangeKind::Surplus => {
                 f.write_str("was dropped, because the receiving type does not read it")
             }
             ChangeKind::UnknownVariant { name } => write!(

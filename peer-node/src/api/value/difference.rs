@@ -12,6 +12,8 @@ pub(super) struct Difference<'de> {
     pub(super) names: Vec<&'de str>,
     /// Whether `skip_serializing_if` has left the field out of the value that was sent.
     pub(super) was_left_out: bool,
+    /// Whether both values are scalars of one type.
+    pub(super) is_changed_scalar: bool,
 }
 
 /// Returns the innermost places at which the values differ, apart from the order in collections.
@@ -46,7 +48,11 @@ impl<'de> Search<'de> {
             self.compare_parts(&sent.parts(), &arrived.parts());
         }
         if self.found.len() == found_before {
-            self.add(None);
+            self.found.push(Difference {
+                names: self.names.clone(),
+                was_left_out: false,
+                is_changed_scalar: are_scalars_of_one_type(sent, arrived),
+            });
         }
     }
 
@@ -65,7 +71,7 @@ impl<'de> Search<'de> {
             match (part.value, by_name.get(name).and_then(|other| other.value)) {
                 (Some(sent), Some(arrived)) => self.compare(sent, arrived),
                 (None, None) => {}
-                _ => self.add(Some(part)),
+                _ => self.add_field(part),
             }
             self.names.pop();
         }
@@ -77,11 +83,31 @@ impl<'de> Search<'de> {
         }
     }
 
-    fn add(&mut self, field: Option<&Part<'_>>) {
+    /// Records a field that only one of the two values has.
+    fn add_field(&mut self, sent: &Part<'_>) {
         self.found.push(Difference {
             names: self.names.clone(),
-            was_left_out: field.is_some_and(|field| field.value.is_none()),
+            was_left_out: sent.value.is_none(),
+            is_changed_scalar: false,
         });
+    }
+}
+
+fn are_scalars_of_one_type(sent: Outline<'_>, arrived: Outline<'_>) -> bool {
+    let (Some(sent), Some(arrived)) = (sent.token(), arrived.token()) else {
+        return false;
+    };
+    match (sent, arrived) {
+        (ValueToken::Unsigned { tag, .. }, ValueToken::Unsigned { tag: other, .. })
+        | (ValueToken::Signed { tag, .. }, ValueToken::Signed { tag: other, .. }) => tag == other,
+        (ValueToken::Bool(_), ValueToken::Bool(_))
+        | (ValueToken::F32(_), ValueToken::F32(_))
+        | (ValueToken::F64(_), ValueToken::F64(_))
+        | (ValueToken::Char(_), ValueToken::Char(_))
+        | (ValueToken::Str(_), ValueToken::Str(_))
+        | (ValueToken::Bytes(_), ValueToken::Bytes(_))
+        | (ValueToken::ByteList(_), ValueToken::ByteList(_)) => true,
+        _ => false,
     }
 }
 

@@ -1,16 +1,6 @@
 //! The error of the writer and the reader.
 
-use std::cell::Cell;
 use std::fmt::Display;
-
-thread_local! {
-    static CREATED_ERRORS: Cell<usize> = const { Cell::new(0) };
-}
-
-/// Returns how many errors this thread has created, including those that a type has discarded.
-pub(super) fn count_on_this_thread() -> usize {
-    CREATED_ERRORS.get()
-}
 
 /// Why a value cannot be encoded or decoded. This is usually the message of the value's own type.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -19,7 +9,6 @@ pub struct ValueError(Box<str>);
 
 impl ValueError {
     pub(super) fn new(message: impl Display) -> Self {
-        CREATED_ERRORS.set(CREATED_ERRORS.get().wrapping_add(1));
         Self(message.to_string().into())
     }
 }

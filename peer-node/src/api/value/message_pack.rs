@@ -10,7 +10,7 @@ use super::outline::{Outline, path_to};
 use super::reader::Presentation;
 use super::token::{COMPOUND_HEADER_BYTES, MAX_DEPTH, ValueToken, tag, too_deep_error};
 use super::writer::ValueWriter;
-use super::{MAX_CHECKED_BYTES, encode, read};
+use super::{Decoded, MAX_CHECKED_BYTES, encode, read};
 
 /// Returns the change that writing `value` as MessagePack causes, if any.
 pub fn change_on_writing<T: Serialize + ?Sized>(value: &T) -> Option<ValueChange> {
@@ -43,13 +43,12 @@ fn find_some_without_value(bytes: &[u8]) -> Option<ValueChange> {
     Some(ValueChange { path, kind })
 }
 
-/// Returns the change that reading `message_pack` as a `T` causes, if any. It translates the bytes,
-/// because only our own reader records what a type drops.
-pub fn change_on_reading<T: DeserializeOwned>(message_pack: &[u8]) -> Option<ValueChange> {
+/// Decodes a translation of `message_pack`, because only our own reader records what a type drops.
+/// Returns `None` if the value is too large for that, or if `T` refuses the translation.
+pub fn decode_translated<T: DeserializeOwned>(message_pack: &[u8]) -> Option<Decoded<T>> {
     let bytes = translate(message_pack)?;
-    read::<T>(&bytes, Presentation::Compact)
-        .ok()?
-        .change(&bytes)
+    let reading = read::<T>(&bytes, Presentation::Compact).ok()?;
+    Some(reading.into_decoded(&bytes))
 }
 
 fn translate(mut message_pack: &[u8]) -> Option<Vec<u8>> {
@@ -65,7 +64,7 @@ fn translate(mut message_pack: &[u8]) -> Option<Vec<u8>> {
     translator
         .deserialize(&mut rmp_serde::Deserializer::new(&mut message_pack))
         .ok()?;
-    Some(out)
+    message_pack.is_empty().then_some(out)
 }
 
 /// Appends the value that it visits to `out`.

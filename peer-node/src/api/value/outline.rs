@@ -1,6 +1,5 @@
 //! Splits an encoded value into its parts, without its type.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::error::Result;
@@ -102,67 +101,6 @@ pub(super) fn path_to(whole: &[u8], offset: usize) -> String {
         enclosing = part.value;
     }
     names.join(".")
-}
-
-/// Identifies the names of those fields of a struct or a map that are not empty.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct FieldList(u64);
-
-impl FieldList {
-    pub(super) const EMPTY: Self = Self(0);
-
-    /// Appends a name. This is the hash FNV-1a, because that of std is slow without optimization.
-    pub(super) fn with(self, name: &str) -> Self {
-        const PRIME: u64 = 0x0100_0000_01b3;
-        /// No string has this byte.
-        const SEPARATOR: u64 = 0xff;
-
-        let mut hash = self.0;
-        for byte in name.as_bytes() {
-            hash = (hash ^ u64::from(*byte)).wrapping_mul(PRIME);
-        }
-        Self((hash ^ SEPARATOR).wrapping_mul(PRIME))
-    }
-}
-
-/// Returns the lists of all structs and maps in the value, except the empty one.
-pub(super) fn field_lists(whole: &[u8]) -> BTreeSet<FieldList> {
-    let mut lists = BTreeSet::new();
-    // A damaged value has been refused by its type before.
-    let _ = collect_field_lists(&mut TokenCursor { unread: whole }, 0, &mut lists);
-    lists
-}
-
-/// Passes over the next value like [`skip_value`], and adds its lists to `lists`.
-fn collect_field_lists<'de>(
-    input: &mut TokenCursor<'de>,
-    depth: usize,
-    lists: &mut BTreeSet<FieldList>,
-) -> Result<ValueToken<'de>> {
-    if depth > MAX_DEPTH {
-        return Err(too_deep_error());
-    }
-
-    let token = input.read_token()?;
-    let mut list = FieldList::EMPTY;
-    for _ in 0..token.part_count() {
-        let label = read_label(input, token, depth + 1)?;
-        if !label.has_value {
-            continue;
-        }
-
-        let value = collect_field_lists(input, depth + 1, lists)?;
-        if let Some(name) = label.name
-            && !matches!(value, ValueToken::None | ValueToken::Unit)
-        {
-            list = list.with(name);
-        }
-    }
-
-    if matches!(token, ValueToken::Struct { .. } | ValueToken::Map(_)) && list != FieldList::EMPTY {
-        lists.insert(list);
-    }
-    Ok(token)
 }
 
 /// What precedes the value of a part.

@@ -1,6 +1,10 @@
 //! What the reader has seen a type drop or guess, and the changes that follow from that.
 
+use std::collections::HashSet;
+
+use super::MAX_CHECKED_BYTES;
 use super::change::{ChangeKind, ValueChange};
+use super::flattened::FlatteningStruct;
 use super::outline::{Outline, path_to};
 use super::spelling::is_similar;
 use super::token::{COMPOUND_HEADER_BYTES, ValueToken};
@@ -8,8 +12,9 @@ use super::token::{COMPOUND_HEADER_BYTES, ValueToken};
 /// Each place is the number of bytes that were still unread there.
 #[derive(Default)]
 pub(super) struct Sightings {
-    /// One struct of each shape that has ignored a value.
+    /// The structs that have ignored a value.
     pub(super) partly_read: Vec<PartlyReadStruct>,
+    pub(super) flattening: Vec<FlatteningStruct>,
     pub(super) unknown_variant: Option<UnknownVariant>,
     /// The place of the value of the first field that only its position has identified.
     pub(super) guessed_field: Option<usize>,
@@ -20,8 +25,7 @@ pub(super) struct Sightings {
 pub(super) struct PartlyReadStruct {
     /// The place of the first field.
     pub(super) place: usize,
-    /// How many fields were written.
-    pub(super) count: usize,
+    /// Empty for the fields of a variant.
     pub(super) type_name: &'static str,
     /// The names that the type reads, including its aliases.
     pub(super) fields: &'static [&'static str],
@@ -37,21 +41,41 @@ pub(super) struct UnknownVariant {
 pub(super) struct IgnoredField<'de> {
     pub(super) name: &'de str,
     offset: usize,
-    /// `None` for the field that `#[serde(tag)]` adds to a struct, and that is never read.
-    pub(super) kind: Option<ChangeKind>,
+    pub(super) kind: ChangeKind,
 }
 
 impl Sightings {
-    /// Returns the fields of `bytes` that the partly read structs have ignored.
+    /// Returns the fields of `bytes` that the structs have ignored, without repetitions.
     pub(super) fn ignored_fields<'de>(&self, bytes: &'de [u8]) -> Vec<IgnoredField<'de>> {
-        self.partly_read
-            .iter()
-            .flat_map(|read| read.ignored_fields(bytes))
-            .collect()
+        let mut seen = HashSet::new();
+        let mut ignored = Vec::new();
+        let mut add = |field: IgnoredField<'de>| {
+            if seen.insert((field.name, field.kind.clone())) {
+                ignored.push(field);
+            }
+        };
+
+        for read in &self.partly_read {
+            for field in read.ignored_fields(bytes) {
+                add(field);
+            }
+        }
+        if bytes.len() <= MAX_CHECKED_BYTES {
+            for read in &self.flattening {
+                for (part, read_as) in read.misspelled_fields(bytes) {
+                    add(IgnoredField {
+                        name: part.name.unwrap_or_default(),
+                        offset: part.span.start,
+                        kind: ChangeKind::Misspelled { read_as },
+                    });
+                }
+            }
+        }
+        ignored
     }
 
-    /// Returns the most serious change. `ignored` comes from [`Self::ignored_fields`].
-    pub(super) fn change(&self, bytes: &[u8], ignored: &[IgnoredField<'_>]) -> Option<ValueChange> {
+    /// Returns the most serious change.
+    pub(super) fn change(&self, bytes: &[u8]) -> Option<ValueChange> {
         let mut places = Vec::new();
         if let Some(place) = self.guessed_field {
             places.push((bytes.len() - place, ChangeKind::MatchedByPosition));
@@ -61,10 +85,8 @@ impl Sightings {
             let name = name.clone();
             places.push((last_byte_of_name, ChangeKind::UnknownVariant { name }));
         }
-        for field in ignored {
-            if let Some(kind) = &field.kind {
-                places.push((field.offset, kind.clone()));
-            }
+        for field in self.ignored_fields(bytes) {
+            places.push((field.offset, field.kind));
         }
 
         // Finding a path takes a pass over the value, so find only that of the result.
@@ -90,21 +112,22 @@ impl PartlyReadStruct {
             let (Some(name), Some(value)) = (part.name, part.value) else {
                 continue;
             };
-            if self.fields.contains(&name) {
+            // `#[serde(tag)]` adds a field to a struct, and never reads it.
+            let is_tag = position == 0
+                && !self.type_name.is_empty()
+                && value.token() == Some(ValueToken::Str(self.type_name));
+            if is_tag || self.fields.contains(&name) {
                 continue;
             }
 
-            let is_tag = position == 0 && value.token() == Some(ValueToken::Str(self.type_name));
-            let kind = if is_tag {
-                None
-            } else if let Some(read_as) = missing.iter().find(|field| is_similar(field, name)) {
+            let kind = if let Some(read_as) = missing.iter().find(|field| is_similar(field, name)) {
                 let read_as = read_as.to_string();
-                Some(ChangeKind::Misspelled { read_as })
+                ChangeKind::Misspelled { read_as }
             } else if let Some(missing) = missing.first() {
-                let missing = Some(missing.to_string());
-                Some(ChangeKind::Dropped { missing })
+                let missing = missing.to_string();
+                ChangeKind::Dropped { missing }
             } else {
-                Some(ChangeKind::Surplus)
+                ChangeKind::Surplus
             };
             let offset = part.span.start;
             ignored.push(IgnoredField { name, offset, kind });

@@ -45,7 +45,7 @@ impl<'out> ValueWriter<'out> {
         Ok(())
     }
 
-    pub(super) fn write_name(&mut self, name: &str) {
+    fn write_name(&mut self, name: &str) {
         self.write_number(name.len() as u128);
         self.out.extend_from_slice(name.as_bytes());
     }

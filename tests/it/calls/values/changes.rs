@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU8, Ordering};
 
 use peer::peer_test;
 use peer_node::api::codec;
@@ -10,7 +11,7 @@ use peer_node::api::value::{
     encode, message_pack,
 };
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 
 fn change(path: &str, kind: ChangeKind) -> Option<ValueChange> {
@@ -21,10 +22,6 @@ fn change(path: &str, kind: ChangeKind) -> Option<ValueChange> {
 fn misspelled(path: &str, read_as: &str) -> Option<ValueChange> {
     let read_as = read_as.to_owned();
     change(path, ChangeKind::Misspelled { read_as })
-}
-
-fn dropped(path: &str) -> Option<ValueChange> {
-    change(path, ChangeKind::Dropped { missing: None })
 }
 
 fn in_call<T: Serialize + DeserializeOwned>(sent: &T) -> Option<ValueChange> {
@@ -72,19 +69,16 @@ fn a_renamed_field_beside_a_flattened_one_is_named_at_any_depth() {
 
     type Sent = BTreeMap<u8, Result<Vec<Flattened>, ()>>;
     let expected = misspelled("Ok.leaderId", "leader_id");
-    // The second round uses what the first one has learned about the type.
-    for _ in 0..2 {
-        assert_eq!(in_message::<Sent>(&sent), expected);
-        assert_eq!(in_result::<Sent>(&sent), expected);
-        assert_eq!(in_argument::<Sent>(&sent), expected);
-    }
+    assert_eq!(in_message::<Sent>(&sent), expected);
+    assert_eq!(in_result::<Sent>(&sent), expected);
+    assert_eq!(in_argument::<Sent>(&sent), expected);
 
     assert_eq!(in_call(&flattened(None)), None);
     assert_eq!(in_message(&flattened(None)), None);
 }
 
 #[peer_test]
-fn a_field_of_a_tagged_or_untagged_enum_is_named() {
+fn a_call_names_a_field_of_a_tagged_or_untagged_enum() {
     #[derive(Serialize, Deserialize)]
     #[serde(tag = "type")]
     enum Tagged {
@@ -104,12 +98,13 @@ fn a_field_of_a_tagged_or_untagged_enum_is_named() {
     }
 
     let vote = Tagged::Vote { voted_for: 2 };
-    assert_eq!(in_call(&vote), change("voted_for", ChangeKind::Altered));
-    assert_eq!(in_message(&vote), misspelled("voted_for", "votedFor"));
+    assert_eq!(
+        in_call(&vote),
+        change("voted_for", ChangeKind::ChangedScalar)
+    );
 
     let long = Untagged::Long { key: 1, value: 2 };
     assert_eq!(in_call(&long), change("value", ChangeKind::Altered));
-    assert_eq!(in_message(&long), dropped("value"));
     assert_eq!(
         in_call(&Untagged::Large(1)),
         change("", ChangeKind::Altered)
@@ -175,7 +170,7 @@ fn a_variant_that_becomes_another_one_is_named() {
 
     assert_eq!(
         in_call(&Tagged::Leader),
-        change("type", ChangeKind::Altered)
+        change("type", ChangeKind::ChangedScalar)
     );
 
     let name = "Learner".to_owned();
@@ -222,7 +217,7 @@ fn a_subset_differs_from_a_mistake() {
         misspelled("leaderId", "leader_id")
     );
 
-    let missing = Some("leader_id".to_owned());
+    let missing = "leader_id".to_owned();
     let other_name = json!({ "chief": 1 });
     assert_eq!(
         in_result::<Status>(&other_name),
@@ -353,6 +348,161 @@ fn a_value_that_arrives_has_no_change() {
     let sent = (TaggedStruct { term: 1 }, events);
     assert_eq!(in_call(&sent), None);
     assert_eq!(in_message(&sent), None);
+}
+
+#[peer_test]
+fn a_left_out_flag_with_another_default_is_named() {
+    fn yes() -> bool {
+        true
+    }
+    #[derive(Serialize, Deserialize)]
+    struct Feature {
+        #[serde(default = "yes", skip_serializing_if = "std::ops::Not::not")]
+        enabled: bool,
+    }
+
+    let expected = change("enabled", ChangeKind::Altered);
+    assert_eq!(in_call(&Feature { enabled: false }), expected);
+    assert_eq!(in_call(&Feature { enabled: true }), None);
+}
+
+#[peer_test]
+fn a_renamed_number_beside_a_flattened_field_is_a_mistake() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename_all(serialize = "camelCase"))]
+    struct Progress {
+        #[serde(default)]
+        last_index: u8,
+        #[serde(flatten)]
+        term: Term,
+    }
+
+    let sent = Progress {
+        last_index: 2,
+        term: Term { term: 1 },
+    };
+    assert_eq!(in_call(&sent), change("lastIndex", ChangeKind::Altered));
+    assert_eq!(in_message(&sent), misspelled("lastIndex", "last_index"));
+}
+
+#[peer_test]
+fn a_sender_may_write_both_spellings() {
+    let both = json!({ "leaderId": 3, "leader_id": 3, "term": 1 });
+    assert_eq!(in_result::<Flattened>(&both), None);
+}
+
+#[peer_test]
+fn a_check_builds_no_further_value() {
+    static BUILT: AtomicU8 = AtomicU8::new(0);
+    fn counted<'de, D: Deserializer<'de>>(from: D) -> Result<u8, D::Error> {
+        BUILT.fetch_add(1, Ordering::Relaxed);
+        u8::deserialize(from)
+    }
+    #[derive(Serialize, Deserialize)]
+    struct Directory {
+        #[serde(deserialize_with = "counted")]
+        id: u8,
+        #[serde(flatten)]
+        term: Term,
+    }
+
+    let sent = Directory {
+        id: 1,
+        term: Term { term: 1 },
+    };
+    assert_eq!(in_message(&sent), None);
+    assert_eq!(BUILT.load(Ordering::Relaxed), 1);
+
+    let mut bytes = Vec::new();
+    codec::to_message_pack(&sent, &mut bytes).unwrap();
+    let decoded = codec::decode_message_pack::<Directory>(&bytes).unwrap();
+    assert_eq!(decoded.value.id, 1);
+    assert_eq!(BUILT.load(Ordering::Relaxed), 2);
+}
+
+#[peer_test]
+fn a_table_of_bytes_in_a_tagged_enum_has_no_change() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Snapshot {
+        Tables {
+            by_name: BTreeMap<String, BTreeMap<Vec<u8>, Vec<u8>>>,
+        },
+    }
+
+    let table = BTreeMap::from([(vec![1], vec![2])]);
+    let by_name = BTreeMap::from([("users".to_owned(), table)]);
+    assert_eq!(in_message(&Snapshot::Tables { by_name }), None);
+}
+
+#[peer_test]
+fn an_alias_does_not_make_an_unread_field_a_mistake() {
+    #[derive(Serialize, Deserialize)]
+    struct Cached {
+        #[serde(alias = "epoch")]
+        term: u8,
+        #[serde(skip_deserializing)]
+        hits: u8,
+    }
+
+    let sent = Cached { term: 1, hits: 2 };
+    assert_eq!(in_call(&sent), change("hits", ChangeKind::Surplus));
+}
+
+#[peer_test]
+fn a_type_may_change_its_value_on_purpose() {
+    static CLOCK: AtomicU8 = AtomicU8::new(0);
+    fn age<S: Serializer>(since: &u8, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_u8(*since + CLOCK.fetch_add(1, Ordering::Relaxed))
+    }
+    fn lowercase<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+        Ok(String::deserialize(from)?.to_lowercase())
+    }
+    #[derive(Serialize, Deserialize)]
+    struct Started(#[serde(serialize_with = "age")] u8);
+    #[derive(Serialize, Deserialize)]
+    struct Host {
+        #[serde(deserialize_with = "lowercase")]
+        name: String,
+    }
+
+    assert_eq!(in_call(&(Started(1), json!(1))), None);
+
+    let name = "DB".to_owned();
+    let found = in_call(&(Host { name }, json!(1)));
+    assert_eq!(found, change("name", ChangeKind::ChangedScalar));
+    assert!(!found.unwrap().is_mistake());
+}
+
+#[peer_test]
+fn an_empty_first_field_of_a_variant_is_no_tag() {
+    #[derive(Serialize)]
+    enum Written {
+        Put { note: &'static str, key: u8 },
+    }
+    #[derive(Serialize, Deserialize)]
+    enum Read {
+        Put { key: u8 },
+    }
+
+    assert_eq!(
+        in_result::<Read>(&Written::Put { note: "", key: 1 }),
+        change("Put.note", ChangeKind::Surplus)
+    );
+}
+
+#[peer_test]
+fn a_surplus_field_does_not_hide_a_mistake_in_a_later_struct() {
+    #[derive(Serialize, Deserialize)]
+    struct Status {
+        leader_id: Option<u8>,
+    }
+
+    let sent = json!([{ "leader_id": 1, "log": 2 }, { "leaderId": 1, "log": 2 }]);
+    assert_eq!(
+        in_result::<Vec<Status>>(&sent),
+        misspelled("leaderId", "leader_id")
+    );
 }
 
 #[peer_test]

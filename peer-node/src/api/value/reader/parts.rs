@@ -8,11 +8,14 @@
 //! than to the writing one. This module records signs of that in the reader's [`Ambiguities`], so
 //! that the caller can distrust a value that was matched by position.
 
+use std::marker::PhantomData;
+
 use serde::de::{DeserializeSeed, EnumAccess, Error, MapAccess, SeqAccess, VariantAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use super::{Ambiguities, ValueReader};
 use crate::api::value::error::{Result, ValueError};
+use crate::api::value::flattened::FlatteningStruct;
 use crate::api::value::sightings::UnknownVariant;
 use crate::api::value::spelling::is_similar;
 use crate::api::value::token::{MAX_DEPTH, ValueToken, damaged_error, tag, too_deep_error};
@@ -220,6 +223,19 @@ impl<'de> MapAccess<'de> for CompoundReader<'_, 'de> {
         let key = seed.deserialize(&mut *self.reader);
         self.reader.is_json_key = false;
         key.map(Some)
+    }
+
+    fn next_key<K: Deserialize<'de>>(&mut self) -> Result<Option<K>> {
+        if self.position == 0
+            && matches!(
+                self.layout,
+                CompoundLayout::Entries | CompoundLayout::Fields
+            )
+        {
+            let read = FlatteningStruct::with_keys::<K>(self.reader.input.unread.len());
+            self.reader.sightings.flattening.extend(read);
+        }
+        self.next_key_seed(PhantomData::<K>)
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value> {
