@@ -39,7 +39,7 @@ pub mod peers {
     pub use crate::snapshot::PeerSnapshot;
     pub use crate::snapshot::file_search::FileSearchInfo;
     pub use crate::state::crash_log::{CoreEvidence, CrashLog, NumberedCrash};
-    pub use crate::state::exit_detection::{IdleWait, check_for_exit, is_dying};
+    pub use crate::state::exit_detection::{check_for_exit, is_dying};
     pub use crate::state::handle::{AfterRestart, PeerHandle, RestartedBy};
     pub use crate::state::incarnation::Incarnation;
 }

@@ -35,8 +35,6 @@ const MAX_EXTRA_CHECKS: u32 = 10;
 /// How much CPU time a process that is never idle may use before it is stopped. Unlike a time-out,
 /// this limit does not depend on the load of the machine.
 const IDLE_WAIT_CPU_LIMIT: Duration = Duration::from_millis(500);
-/// The same limit for [`IdleWait::Interim`], once the process has reached a limit before.
-const INTERIM_WAIT_CPU_LIMIT: Duration = Duration::from_millis(30);
 /// How long a stop waits at most for processes to become idle.
 const IDLE_WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -48,23 +46,13 @@ const DETACHED_CALL_CPU_LIMIT: Duration = Duration::from_millis(30);
 /// it to another.
 const REQUIRED_IDLE_CHECKS: u32 = 2;
 
-/// Whether anything follows a wait for idle processes that would still see their errors.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum IdleWait {
-    /// An error that this wait misses may never be seen, or be judged by other rules.
-    Final,
-    /// A final wait for the same processes will follow. So this one is short for a process that
-    /// stayed busy throughout the previous wait.
-    Interim,
-}
-
 /// Waits until these processes are idle, and until those that then have announced their end are
 /// gone.
 ///
 /// A server that dies of an exception or an error closes its connections first, and reports the
 /// error afterwards. If the test stopped it in between, the stop would hide the error. A kill does
 /// not wait, because it is meant to interrupt work.
-pub(crate) async fn wait_until_idle(peers: &[&Incarnation], wait: IdleWait) {
+pub(crate) async fn wait_until_idle(peers: &[&Incarnation]) {
     let idle_deadline = Deadline::after(IDLE_WAIT_TIMEOUT);
     let exit_deadline = Deadline::after(IDLE_WAIT_TIMEOUT + CRASH_INSPECTION_TIMEOUT);
     let reset_deadline = Deadline::after(IDLE_WAIT_TIMEOUT + SERVER_RESET_TIMEOUT);
@@ -78,19 +66,10 @@ pub(crate) async fn wait_until_idle(peers: &[&Incarnation], wait: IdleWait) {
         .collect();
 
     for (peer, cpu_time_before) in cpu_times {
-        let is_never_idle = &peer.lifecycle.is_never_idle;
-        let cpu_limit = if wait == IdleWait::Interim && is_never_idle.load(Ordering::Relaxed) {
-            INTERIM_WAIT_CPU_LIMIT
-        } else {
-            IDLE_WAIT_CPU_LIMIT
-        };
         // A process that was idle has no CPU time here.
-        let is_still_busy = match cpu_time_before {
-            Some(cpu_time) => wait_while_busy(peer, cpu_time + cpu_limit, idle_deadline).await,
-            None => false,
-        };
-        is_never_idle.store(is_still_busy, Ordering::Relaxed);
-
+        if let Some(cpu_time) = cpu_time_before {
+            wait_while_busy(peer, cpu_time + IDLE_WAIT_CPU_LIMIT, idle_deadline).await;
+        }
         // Read what the process has printed meanwhile, which may announce its end.
         catch_up::with_arrived_input(&[peer]).await;
 
@@ -105,16 +84,14 @@ pub(crate) async fn wait_until_idle(peers: &[&Incarnation], wait: IdleWait) {
     }
 }
 
-/// Waits until the process is idle, or until its total CPU time has reached `cpu_limit`. Returns
-/// whether it is still busy.
-async fn wait_while_busy(peer: &Incarnation, cpu_limit: Duration, deadline: Deadline) -> bool {
-    while let Some(cpu_time) = peer.process.cpu_time_if_busy() {
-        if cpu_time >= cpu_limit || has_passed(deadline) {
-            return true;
-        }
+/// Waits until the process is idle, or until its total CPU time has reached `cpu_limit`.
+async fn wait_while_busy(peer: &Incarnation, cpu_limit: Duration, deadline: Deadline) {
+    while !has_passed(deadline)
+        && let Some(cpu_time) = peer.process.cpu_time_if_busy()
+        && cpu_time < cpu_limit
+    {
         io_thread::sleep(IDLE_POLL_INTERVAL).await;
     }
-    false
 }
 
 fn has_passed(deadline: Deadline) -> bool {

@@ -1,7 +1,6 @@
 //! The lifecycle state that a peer's handles share with its control task. The handles send
 //! requests, and read the state that the control task publishes.
 
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
@@ -33,8 +32,6 @@ pub struct LifecycleState {
     /// When the process was first seen to be exiting. Reset to `None` whenever the process is seen
     /// to be healthy.
     pub(crate) ending_since: Mutex<Option<Instant>>,
-    /// Whether the process has stayed busy throughout the last wait for it to become idle.
-    pub(crate) is_never_idle: AtomicBool,
     /// When the process became ready.
     pub(crate) ready_at: OnceLock<Instant>,
     /// When the test or the end of its scope first tried to end the process.
@@ -75,7 +72,6 @@ impl LifecycleState {
             requests: sender,
             gone,
             ending_since: Mutex::new(None),
-            is_never_idle: AtomicBool::new(false),
             ready_at: OnceLock::new(),
             end_requested_at: OnceLock::new(),
             last_end_attempt: Mutex::new(None),

@@ -14,7 +14,7 @@ use peer_runtime::facade::scope::{self, Scope};
 use tokio::sync::oneshot;
 
 use super::skip::skip;
-use crate::context::{concurrent, runner};
+use crate::context::concurrent;
 use crate::declare::{Encoded, EncodedArguments, SharedFunction};
 use crate::exit_handler;
 use crate::run::shared::wire::{ClientRequest, FixtureProcessAddress, OpenReply};
@@ -86,12 +86,9 @@ fn call_in_fixture_process(
         socket: files::function_socket(function, &arguments),
         is_hook: false,
     };
-    // A fixture process leaves the checks to its own clients.
-    let will_check = !runner::is_fixture_process();
     let request = ClientRequest::Open {
         test: Some(test.to_owned()),
         arguments,
-        checking_pid: will_check.then(std::process::id),
     };
 
     let open = || FixtureProcessClient::open(address, &id, &request, &CancelToken::default());

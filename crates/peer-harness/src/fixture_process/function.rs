@@ -3,13 +3,8 @@
 //! Each test judges the incidents of the servers when it ends. A crash also fails every later user,
 //! so no retry hides it. After the run, the servers stop by their `shutdown`. The run has its
 //! verdict by then, so nothing judges that stop.
-//!
-//! A check first waits until the servers are idle, because a dying server may close its connections
-//! before it says why. For a server that is never idle, only the last check needs the whole wait.
 
-use std::collections::BTreeSet;
 use std::io;
-use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::{Duration, Instant, SystemTime};
@@ -20,9 +15,7 @@ use peer_base::util::{io_thread, threads};
 use peer_runtime::PeerState;
 use peer_runtime::facade::hosts;
 use peer_runtime::facade::os::local_connection::{LocalListener, LocalStream};
-use peer_runtime::facade::os::processes::ProcessTableEntry;
 use peer_runtime::facade::os::{self, process_tree};
-use peer_runtime::facade::peers::IdleWait;
 use peer_runtime::facade::scope::{self, CleanupVerdict, OutputCollection, Scope, ScopeEndReason};
 use peer_runtime::facade::verdicts::{IncidentPolicy, JudgedIncident, VerdictContext};
 
@@ -48,11 +41,6 @@ struct FunctionFixtureProcess {
     result: OnceLock<FunctionResult>,
     /// Some test has judged each incident before this time.
     checked_until: Mutex<Instant>,
-    /// The policy for the warnings between two tests. After a check that was cut short, it is that
-    /// of the checking test, which may have caused them.
-    policy_between_tests: Mutex<IncidentPolicy>,
-    /// The pids of the processes that have called the function, and have not sent their last check.
-    checking_pids: Mutex<BTreeSet<u32>>,
     /// Whether a test that used the function has failed.
     has_failed_user: AtomicBool,
 }
@@ -134,8 +122,6 @@ impl FunctionFixtureProcess {
             timetrap: run::scale_time_limit(timetrap, timetrap_factor),
             scope: worker.scope().clone(),
             checked_until: Mutex::new(worker.scope().started_at()),
-            policy_between_tests: Mutex::default(),
-            checking_pids: Mutex::default(),
             worker: Mutex::new(worker),
             result: OnceLock::new(),
             has_failed_user: AtomicBool::new(false),
@@ -144,13 +130,8 @@ impl FunctionFixtureProcess {
 
     fn handle_request(&self, stream: &LocalStream) -> io::Result<()> {
         match wire::receive(stream)? {
-            ClientRequest::Open {
-                test,
-                arguments,
-                checking_pid,
-            } => {
+            ClientRequest::Open { test, arguments } => {
                 let reply = self.open(&test.unwrap_or_default(), arguments);
-                self.checking_pids.lock().extend(checking_pid);
                 live_output::flush();
                 wire::send(stream, &reply)
             }
@@ -175,23 +156,13 @@ impl FunctionFixtureProcess {
                 let diagnosis = evidence::diagnose(&self.scope, problem, began, ago);
                 wire::send(stream, &evidence::filter_for_test(&test, diagnosis))
             }
-            ClientRequest::Check {
-                began,
-                policy,
-                leaving_pid,
-                ..
-            } => {
-                let wait = self.choose_wait(policy, leaving_pid);
-                let reply = self.check_incidents(Some(began), policy, wait);
+            ClientRequest::Check { began, policy, .. } => {
+                let reply = self.check_incidents(Some(began), policy);
                 live_output::flush();
                 wire::send(stream, &reply)
             }
-            ClientRequest::CheckRemaining {
-                policy,
-                leaving_pid,
-            } => {
-                let wait = self.choose_wait(policy, Some(leaving_pid));
-                let reply = self.check_incidents(None, policy, wait);
+            ClientRequest::CheckRemaining { policy } => {
+                let reply = self.check_incidents(None, policy);
                 live_output::flush();
                 wire::send(stream, &reply)
             }
@@ -258,30 +229,11 @@ impl FunctionFixtureProcess {
         FunctionResult { reply, resources }
     }
 
-    /// Chooses how long a check with `policy` waits for busy servers. `leaving_pid` is the process
-    /// that asks, if this is its last check.
-    fn choose_wait(&self, policy: IncidentPolicy, leaving_pid: Option<u32>) -> IdleWait {
-        if let Some(leaving_pid) = leaving_pid {
-            let mut pids = self.checking_pids.lock();
-            // A killed process sends no last check.
-            pids.retain(|pid| *pid != leaving_pid && ProcessTableEntry::read(*pid).is_some());
-            if pids.is_empty() {
-                return IdleWait::Final;
-            }
-        }
-        IdleWait::after_test(policy)
-    }
-
     /// Returns the incidents for a test that `began` at some time, or else for an exiting process.
     ///
     /// Both get the incidents that no test has judged. A test also gets all incidents since it
     /// began, and all earlier crashes. Its `policy` applies only to what has happened during it.
-    fn check_incidents(
-        &self,
-        began: Option<SystemTime>,
-        policy: IncidentPolicy,
-        wait: IdleWait,
-    ) -> CheckReply {
+    fn check_incidents(&self, began: Option<SystemTime>, policy: IncidentPolicy) -> CheckReply {
         let Some(result) = self.result.get() else {
             return CheckReply::default();
         };
@@ -291,20 +243,12 @@ impl FunctionFixtureProcess {
         }
 
         let scope = &self.scope;
-        let is_cut_short = wait == IdleWait::Interim && scope.has_never_idle_peer();
         io_thread::handle().block_on(async {
-            scope.wait_until_peers_idle(wait).await;
+            scope.wait_until_peers_idle().await;
             scope.wait_for_pending_crashes().await;
         });
 
         let unchecked_since = std::mem::replace(&mut *self.checked_until.lock(), Instant::now());
-        let next_policy = if is_cut_short {
-            policy
-        } else {
-            IncidentPolicy::default()
-        };
-        let unchecked_policy =
-            std::mem::replace(&mut *self.policy_between_tests.lock(), next_policy);
         let policy_start = match began {
             Some(began) => evidence::to_instant(scope, began),
             None => unchecked_since,
@@ -313,13 +257,12 @@ impl FunctionFixtureProcess {
         let mut incidents = Vec::new();
         if began.is_some() {
             // An earlier crash fails this test even if another test has judged it already.
-            let earlier =
-                self.judge_between(scope.started_at()..policy_start, IncidentPolicy::default());
+            let earlier = self.judge_between(scope.started_at(), policy_start);
             incidents.extend(earlier.into_iter().filter(evidence::is_crash));
         }
         // Add the unjudged warnings from before the test. The crashes of that time are listed
         // above. For an exiting process, this period is empty.
-        for unchecked in self.judge_between(unchecked_since..policy_start, unchecked_policy) {
+        for unchecked in self.judge_between(unchecked_since, policy_start) {
             if !evidence::is_crash(&unchecked) {
                 incidents.push(unchecked);
             }
@@ -336,11 +279,13 @@ impl FunctionFixtureProcess {
             .judge_since(start, VerdictContext::Test, policy)
     }
 
-    /// Returns the failures and warnings during `period`, oldest first.
-    fn judge_between(&self, period: Range<Instant>, policy: IncidentPolicy) -> Vec<JudgedIncident> {
-        self.scope
-            .incidents()
-            .judge_between(period, VerdictContext::Test, policy)
+    /// Returns the failures and warnings from `start` to `end`, under the default policy.
+    fn judge_between(&self, start: Instant, end: Instant) -> Vec<JudgedIncident> {
+        self.scope.incidents().judge_between(
+            start..end,
+            VerdictContext::Test,
+            IncidentPolicy::default(),
+        )
     }
 
     /// Whether the function has passed, and has started peers that have all ended as planned. Such

@@ -15,7 +15,6 @@ use std::time::SystemTime;
 
 use peer_base::util::{io_thread, threads};
 use peer_runtime::facade::os::local_connection::{LocalListener, LocalStream};
-use peer_runtime::facade::peers::IdleWait;
 use peer_runtime::facade::scope::{self, Scope};
 use peer_runtime::facade::verdicts::{IncidentPolicy, VerdictContext};
 
@@ -150,7 +149,7 @@ impl ClientConnection {
     /// sends a request that is not valid at this point.
     fn answer_until_close(&self) -> Option<CloseRequest> {
         let stream = &self.stream;
-        let mut last_final_wait_at = SystemTime::UNIX_EPOCH;
+        let mut last_idle_wait_at = SystemTime::UNIX_EPOCH;
         loop {
             match wire::receive(stream).ok()? {
                 ClientRequest::ClaimOutput { test, text } => {
@@ -172,18 +171,13 @@ impl ClientConnection {
                     began,
                     ended,
                     policy,
-                    ..
                 } => {
                     let scope = GROUP_SCOPE.get()?;
-                    // The tests of one process ask one after the other. One final wait for idle
-                    // peers serves all tests that had ended before it began.
-                    if last_final_wait_at <= ended {
-                        // The stop at the end of the group has a final wait, too.
-                        let wait = IdleWait::after_test(policy);
-                        if wait == IdleWait::Final || !scope.has_never_idle_peer() {
-                            last_final_wait_at = SystemTime::now();
-                        }
-                        io_thread::handle().block_on(scope.wait_until_peers_idle(wait));
+                    // The tests of one process ask one after the other. One wait for idle peers
+                    // serves all tests that had ended before it began.
+                    if last_idle_wait_at <= ended {
+                        last_idle_wait_at = SystemTime::now();
+                        io_thread::handle().block_on(scope.wait_until_peers_idle());
                     }
 
                     let reply = check_for_crashes(scope, &test, began, policy);

@@ -180,7 +180,6 @@ impl HookRunner<'_> {
         let request = ClientRequest::Open {
             test: test.clone(),
             arguments: Vec::new(),
-            checking_pid: None,
         };
         let (client, reply) =
             FixtureProcessClient::open(address, &hook_path, &request, self.cancel)

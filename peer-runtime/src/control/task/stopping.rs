@@ -64,7 +64,7 @@ pub(crate) async fn send_stop_request(peer: &Incarnation, reason: &Reason) -> bo
     // already waited for all its peers, before it stopped the first one.
     if *reason != Reason::ScopeEnded {
         exit_detection::wait_for_detached_calls(&[peer]).await;
-        exit_detection::wait_until_idle(&[peer], exit_detection::IdleWait::Final).await;
+        exit_detection::wait_until_idle(&[peer]).await;
         peer.activities.add_stop();
     }
 

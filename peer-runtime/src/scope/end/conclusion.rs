@@ -10,7 +10,6 @@ use super::sharing::is_among;
 use crate::faults::network_session::NetworkDetail;
 use crate::scope::handle::Scope;
 use crate::scope::handle::stop::{StopCause, StopDeadlineFuture, no_deadline, run_until_deadline};
-use crate::state::exit_detection::IdleWait;
 use crate::verdicts::incident::JudgedIncident;
 use crate::verdicts::verdict::VerdictContext;
 use crate::verdicts::warning::IncidentPolicy;
@@ -94,10 +93,8 @@ impl Scope {
 
         for scope in scopes {
             // Once the peers of the groups are idle, this scope causes no further incident in them.
-            // The stop at the end of each group has the final wait.
-            let wait = IdleWait::after_test(scope.incidents().policy());
             for group in scope.enclosing_scopes() {
-                run_until_deadline(&mut too_late, group.wait_until_peers_idle(wait)).await;
+                run_until_deadline(&mut too_late, group.wait_until_peers_idle()).await;
             }
             // Record that the scope could use these peers, so that its policy counts for their
             // incidents.

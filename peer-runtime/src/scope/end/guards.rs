@@ -12,7 +12,7 @@ use peer_base::util::{io_thread, threads};
 
 use crate::os;
 use crate::scope::handle::Scope;
-use crate::state::exit_detection::{self, IdleWait};
+use crate::state::exit_detection;
 use crate::state::incarnation::Incarnation;
 use crate::verdicts::teardown::{DropSeries, ServerDrop};
 
@@ -110,7 +110,7 @@ impl Scope {
             .filter(|peer| is_failing || !Arc::ptr_eq(peer, dropped))
             .map(Arc::as_ref)
             .collect();
-        exit_detection::wait_until_idle(&awaited, IdleWait::Final).await;
+        exit_detection::wait_until_idle(&awaited).await;
         // Nor must a panic that has been printed, but not yet read.
         self.catch_up_with_output().await;
 

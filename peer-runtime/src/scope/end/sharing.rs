@@ -6,7 +6,6 @@
 //! `verdict::judge_for_sharing_tests` later combines the records of an incident.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use super::survivors;
@@ -14,8 +13,7 @@ use crate::options::Crashes;
 use crate::scope::current::root;
 use crate::scope::handle::Scope;
 use crate::scope::peers::Survivors;
-use crate::state::catch_up;
-use crate::state::exit_detection::{self, IdleWait};
+use crate::state::{catch_up, exit_detection};
 use crate::verdicts::incidents::OwnerHandover;
 use crate::verdicts::verdict::SharingTest;
 use crate::verdicts::warning::IncidentPolicy;
@@ -42,36 +40,14 @@ impl OwnerKind {
     }
 }
 
-impl IdleWait {
-    /// The wait after a test with this policy, if a final wait for its shared peers will follow.
-    ///
-    /// A late incident is judged without the test's own policy. So a test that has one, for example
-    /// because it allows the panic that it has provoked, must see the incident itself.
-    pub fn after_test(policy: IncidentPolicy) -> Self {
-        if policy == IncidentPolicy::from_environment() {
-            Self::Interim
-        } else {
-            Self::Final
-        }
-    }
-}
-
 impl Scope {
-    /// Whether an interim wait for the peers of this scope would be cut short for one of them.
-    pub fn has_never_idle_peer(&self) -> bool {
-        let peers = self.peers().peers_to_stop(Survivors::Included);
-        peers
-            .iter()
-            .any(|peer| peer.lifecycle.is_never_idle.load(Ordering::Relaxed))
-    }
-
-    /// Waits until the peers of this group are idle, and those that are dying are gone. After a final
-    /// wait, a test that has used them can cause no further incident.
-    pub async fn wait_until_peers_idle(&self, wait: IdleWait) {
+    /// Waits until the peers of this group are idle, and those that are dying are gone. After that,
+    /// a test that has used them can cause no further incident.
+    pub async fn wait_until_peers_idle(&self) {
         let peers = self.peers().peers_to_stop(Survivors::Included);
         let incarnations: Vec<_> = peers.iter().map(Arc::as_ref).collect();
         exit_detection::wait_for_destructors(&incarnations).await;
-        exit_detection::wait_until_idle(&incarnations, wait).await;
+        exit_detection::wait_until_idle(&incarnations).await;
 
         catch_up::with_arrived_input(&incarnations).await;
         for peer in peers.iter().filter(|peer| exit_detection::is_dying(peer)) {

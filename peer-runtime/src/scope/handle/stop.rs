@@ -366,8 +366,7 @@ impl Scope {
             .collect();
         let peers: Vec<&Incarnation> = running.iter().map(Arc::as_ref).collect();
         run_until_deadline(too_late, exit_detection::wait_for_detached_calls(&peers)).await;
-        let idle = exit_detection::wait_until_idle(&peers, exit_detection::IdleWait::Final);
-        run_until_deadline(too_late, idle).await;
+        run_until_deadline(too_late, exit_detection::wait_until_idle(&peers)).await;
 
         // From now on, the stop may explain what the peers print. The peers are listed again,
         // because they may have changed during the waits.

@@ -214,20 +214,17 @@ pub(crate) fn drain_output(scope: &Scope) {
 
 /// Returns the incidents of the shared servers, as the test that has ended in `scope` judges them.
 pub(crate) fn check_incidents(scope: &Scope) -> CheckReply {
-    let has_local_group_hooks = !scope.enclosing_scopes().is_empty();
-    let is_last_check = TestFilter::of_this_process().is_one_test() && !has_local_group_hooks;
-
     let ended = SystemTime::now();
     let request = ClientRequest::Check {
         test: scope.name().to_owned(),
         began: ended - scope.started_at().elapsed(),
         ended,
         policy: scope.incidents().policy(),
-        leaving_pid: is_last_check.then(std::process::id),
     };
 
     let used = clients_of(scope);
-    if is_last_check {
+    let has_local_group_hooks = !scope.enclosing_scopes().is_empty();
+    if TestFilter::of_this_process().is_one_test() && !has_local_group_hooks {
         // No test or hook follows in this process, so a later incident belongs to a test of another
         // process. The exit of this process must not report it.
         CLIENTS
@@ -246,7 +243,6 @@ pub(crate) fn check_incidents(scope: &Scope) -> CheckReply {
 pub(crate) fn check_remaining_incidents() -> CheckReply {
     let request = ClientRequest::CheckRemaining {
         policy: scope::root().incidents().policy(),
-        leaving_pid: std::process::id(),
     };
     let unchecked = std::mem::take(&mut *CLIENTS.unchecked_functions.lock());
     check_all(&unchecked, &request)
