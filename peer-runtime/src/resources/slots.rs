@@ -12,7 +12,7 @@
 //! process gets that lock next, regardless of test size or order of arrival.
 //!
 //! A test that holds slots must not wait for more. If all holders did so, they would deadlock. For the
-//! same reason, a test in an executable that a holder has started takes slots only if they are free.
+//! same reason, an executable that a holder has started uses another pool, in a subdirectory.
 
 use std::fmt;
 use std::io;
@@ -40,6 +40,11 @@ pub const MAX_BUDGET: u32 = 256;
 /// The number of slots that an exclusive test requests. It exceeds any budget.
 pub const EXCLUSIVE_WEIGHT: u32 = u32::MAX;
 
+/// How many subdirectories a pool has at most. The pid of a holder chooses one, so they are reused
+/// and need no removal. Holders with the same one only share its budget. The number is odd because
+/// pids are multiples of four on Windows.
+const NESTED_POOL_COUNT: u32 = 13;
+
 #[derive(Debug)]
 struct SlotPool {
     turn_file: PathBuf,
@@ -51,6 +56,8 @@ struct SlotPool {
 /// Slots that this process holds. Dropping this value releases them.
 #[derive(Debug, Default)]
 pub struct HeldSlots {
+    /// Declared first, so that it is dropped while its slot is still locked.
+    _record: Option<holders::HolderRecord>,
     #[cfg_attr(
         not(test),
         expect(dead_code, reason = "dropping the locks releases the slots")
@@ -85,9 +92,17 @@ impl fmt::Display for SlotWait {
 }
 
 impl SlotPool {
-    /// Uses the first `budget` slots in the user's directory.
-    fn open_in_user_dir(budget: u32) -> io::Result<Self> {
-        Self::open(&user_dir::path(), budget)
+    /// Opens the pool in `directory`, or the nested pool of an ancestor that holds slots there.
+    ///
+    /// A process chooses only once, so that all its tests are in one pool and can exclude each other.
+    fn open_for_this_process(directory: &Path, budget: u32) -> io::Result<Self> {
+        let pool = Self::open(directory, budget)?;
+        let Some(holder_pid) = holders::nearest_ancestor(&pool.slot_files) else {
+            return Ok(pool);
+        };
+
+        let nested = directory.join(format!("nested-{}", holder_pid % NESTED_POOL_COUNT));
+        Self::open_for_this_process(&nested, budget)
     }
 
     fn open(directory: &Path, budget: u32) -> io::Result<Self> {
@@ -104,8 +119,7 @@ impl SlotPool {
     }
 
     /// Waits for `weight` slots, clamped to between 1 and the budget. If `weight` is
-    /// [`EXCLUSIVE_WEIGHT`], waits for all slots. Returns `None` if the wait is cancelled. Returns no
-    /// slots instead of waiting if an ancestor of this process holds some.
+    /// [`EXCLUSIVE_WEIGHT`], waits for all slots. Returns `None` if the wait is cancelled.
     fn acquire(
         &self,
         weight: u32,
@@ -121,14 +135,8 @@ impl SlotPool {
 
         let started = Instant::now();
         let mut notice_count = 0;
-        let mut is_nested = None;
         // Sends a notice if one is due, and returns the time until the next one.
         let mut before_wait = || {
-            is_nested = is_nested.or_else(|| Some(holders::include_ancestor(&self.slot_files)));
-            if is_nested == Some(true) {
-                return None;
-            }
-
             let due_after = timeouts::next_long_test_notice(notice_count);
             if started.elapsed() >= due_after {
                 notice_count += 1;
@@ -138,37 +146,25 @@ impl SlotPool {
                     total,
                 });
             }
-            Some(timeouts::next_long_test_notice(notice_count).saturating_sub(started.elapsed()))
+            timeouts::next_long_test_notice(notice_count).saturating_sub(started.elapsed())
         };
 
-        let held = self.collect(total, wanted, canceller, &mut before_wait)?;
-        if is_nested == Some(true) {
-            return Ok(Some(HeldSlots::default()));
-        }
-        Ok(held)
-    }
-
-    /// Takes the turn, and then `wanted` of the first `total` slots. See [`lock::acquire`].
-    fn collect(
-        &self,
-        total: usize,
-        wanted: usize,
-        canceller: &LeaseWaitCanceller,
-        before_wait: &mut dyn FnMut() -> Option<Duration>,
-    ) -> io::Result<Option<HeldSlots>> {
-        let Some(_turn) = lock::acquire(&[&self.turn_file], 1, canceller, before_wait)? else {
+        let Some(_turn) = lock::acquire(&[&self.turn_file], 1, canceller, &mut before_wait)? else {
             return Ok(None);
         };
         let slot_files = &self.slot_files[..total];
-        let Some(locks) = lock::acquire(slot_files, wanted, canceller, before_wait)? else {
+        let Some(locks) = lock::acquire(slot_files, wanted, canceller, &mut before_wait)? else {
             return Ok(None);
         };
 
-        if let Some(first) = locks.first() {
-            holders::record(&first.path);
-        }
+        let record = locks
+            .first()
+            .map(|first| holders::HolderRecord::write(&first.path));
         let locks = locks.into_iter().map(|lock| lock.lease).collect();
-        Ok(Some(HeldSlots { locks }))
+        Ok(Some(HeldSlots {
+            _record: record,
+            locks,
+        }))
     }
 }
 
@@ -178,7 +174,7 @@ fn clamp_weight(weight: u32, total: usize) -> usize {
         .clamp(1, total)
 }
 
-/// The pool in the user's directory, with the canceller for all waits of this process.
+/// The pool of this process, with the canceller for all waits of this process.
 struct SharedPool {
     pool: SlotPool,
     canceller: LeaseWaitCanceller,
@@ -191,7 +187,7 @@ impl SharedPool {
         let machines = 1;
         let budget = init_budget(jobs, machines);
         Ok(Self {
-            pool: SlotPool::open_in_user_dir(budget)?,
+            pool: SlotPool::open_for_this_process(&user_dir::path(), budget)?,
             canceller: LeaseWaitCanceller::new()?,
         })
     }

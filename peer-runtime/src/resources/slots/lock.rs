@@ -26,13 +26,12 @@ pub(super) fn try_acquire(path: &Path) -> io::Result<Option<FileLease>> {
 /// Acquires `count` of the locks at `paths`, waiting for other holders to release them if
 /// necessary. Returns `None` if the wait is cancelled.
 ///
-/// `before_wait` is called before each wait, and returns the time limit for that wait, or `None` to
-/// cancel it.
+/// `before_wait` is called before each wait, and returns the time limit for that wait.
 pub(super) fn acquire<P: AsRef<Path>>(
     paths: &[P],
     count: usize,
     canceller: &LeaseWaitCanceller,
-    before_wait: &mut dyn FnMut() -> Option<Duration>,
+    before_wait: &mut dyn FnMut() -> Duration,
 ) -> io::Result<Option<Vec<HeldLock>>> {
     let mut locks = Vec::new();
     let mut watched = Vec::new();
@@ -60,10 +59,7 @@ pub(super) fn acquire<P: AsRef<Path>>(
             return Ok(Some(locks));
         }
 
-        let Some(limit) = before_wait() else {
-            return Ok(None);
-        };
-        candidates = wait_for_release(&mut watched, canceller, limit)?;
+        candidates = wait_for_release(&mut watched, canceller, before_wait())?;
     }
 }
 

@@ -171,7 +171,7 @@ fn a_slot_is_free_although_its_fifo_is_open() {
     let waiter = thread::spawn(move || {
         let mut before_wait = || {
             let _ = waiting_tx.send(());
-            Some(Duration::MAX)
+            Duration::MAX
         };
         lock::acquire(
             &slots.slot_files[..1],
@@ -291,4 +291,41 @@ fn a_weight_is_at_least_one_and_at_most_the_budget() {
         (folder.slots(0).budget, folder.slots(u32::MAX).budget),
         (1, 256)
     );
+}
+
+#[test]
+fn a_child_has_a_pool_of_its_own_only_while_its_parent_holds_slots() {
+    if let Some(directory) = std::env::var_os(DIRECTORY_VARIABLE) {
+        let directory = Path::new(&directory);
+        let slots = SlotPool::open_for_this_process(directory, 1).unwrap();
+        let is_nested = slots.turn_file.parent() != Some(directory);
+        let alone = acquire_slots(&slots, EXCLUSIVE_WEIGHT);
+        println!("nested: {is_nested}, slots: {}", alone.locks.len());
+        return;
+    }
+
+    let folder = TempSlotDir::new();
+    let assert_child_says = |expected: &str| {
+        let child = folder.child("a_child_has_a_pool_of_its_own_only_while_its_parent_holds_slots");
+        let output = within("the child", move || child.wait_with_output()).unwrap();
+        let text = String::from_utf8(output.stdout).unwrap();
+        assert!(text.contains(expected), "{text}");
+    };
+
+    let taken = acquire_slots(&folder.slots(1), 1);
+    assert_child_says("nested: true, slots: 256");
+    drop(taken);
+    assert_child_says("nested: false, slots: 256");
+}
+
+#[test]
+fn a_release_removes_only_its_own_record() {
+    let folder = TempSlotDir::new();
+    let slots = folder.slots(2);
+    let first = acquire_slots(&slots, 1);
+    let _bystander = acquire_slots(&slots, 1);
+
+    drop(first);
+    assert!(!folder.0.join("slot-0.holder").exists());
+    assert!(folder.0.join("slot-1.holder").exists());
 }
