@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Once;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use peer_base::diag::trace::UserTrace;
@@ -31,6 +32,9 @@ static WATCHED_TESTS: Mutex<BTreeMap<u64, WatchedTest>> = Mutex::new(BTreeMap::n
 /// Held during an inspection, so that a test gets only one report. The thread that ends the run
 /// never releases it.
 static INSPECTION: Mutex<()> = Mutex::new(());
+
+/// Whether a thread has begun to end the run after a time-out.
+static IS_RUN_ENDING: AtomicBool = AtomicBool::new(false);
 
 /// Follows the lines about a test that has no time limit.
 const LIMIT_HINT: &str = "a plain test has no time limit; to end the run if one hangs, set \
@@ -149,16 +153,23 @@ fn limit_hint() -> Option<&'static str> {
 }
 
 /// Reports a test that has exceeded its time limit, interrupts the other tests, and ends the
-/// process. Returns only if the test has ended first.
+/// process. Returns only if the test has ended first, or if another time-out ends the run.
 fn end_run(scope: &Scope, limit: Duration) {
-    let _inspection = INSPECTION.lock();
     if let Some(test) = WATCHED_TESTS.lock().get_mut(&scope.id()) {
         test.has_timed_out = true;
     } else {
         return;
     }
+    if IS_RUN_ENDING.swap(true, Ordering::SeqCst) {
+        // The other thread reports this test as interrupted.
+        return;
+    }
 
     exit_handler::exit_after_time_out(|| {
+        // Wait for an inspection only here, where a time limit applies. It may never end, because
+        // the hung test may hold the lock of standard error.
+        std::mem::forget(INSPECTION.lock());
+
         // An inspection may have printed a report already.
         let report = take_report(scope).unwrap_or_else(|| {
             let outcome = capture(scope, Problem::TimedOut(limit), trace_anywhere(scope));

@@ -106,6 +106,35 @@ fn a_time_limit_interrupts_the_other_tests_and_leaves_no_peer() {
 }
 
 #[peer_test]
+fn two_tests_that_time_out_together_end_the_run_once() {
+    let folder = Folder::new();
+    let mut tests = subjects(&["hangs::hangs_alone", "hangs::hangs_likewise"], &folder);
+    tests
+        .arg("--test-threads=2")
+        .env("PEER_PLAIN_TIMETRAP", "2s");
+
+    let ran = run(&mut tests).failed();
+    assert_eq!(ran.code, Some(101), "{}", ran.text());
+    let endings = ran.text().matches("so the run fails and ends here").count();
+    assert_eq!(endings, 1, "{}", ran.text());
+}
+
+/// With this factor, the first inspection begins after 0.3 s, and the limit is 3 s.
+#[peer_test(timetrap = "10m")]
+#[ignore = "slow: the blocked report has three minutes"]
+async fn a_time_limit_ends_the_run_although_an_inspection_is_blocked() -> peer::Result {
+    let folder = Folder::new();
+    let name = test_name(module_path!(), "hangs_with_stderr_locked");
+    let mut test = dumping(Harness::Libtest.subject_without_limit(&name), &folder);
+    test.env("PEER_TIMETRAP_FACTOR", "0.005")
+        .env("PEER_PLAIN_TIMETRAP", "10m");
+
+    let process = peer::start_link(StartOptions::from(&test)).await?;
+    assert_eq!(process.gone().await, Reason::Exited(101));
+    Ok(())
+}
+
+#[peer_test]
 fn a_time_limit_must_be_valid_and_does_not_disturb_a_pass() {
     let folder = Folder::new();
     let mut test = subjects(&["hangs::passes"], &folder);
