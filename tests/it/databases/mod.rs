@@ -36,7 +36,7 @@ fn run_to_the_end(command: &mut Command) -> Ran {
 
 /// Returns a shell that runs `script` with `test` as its arguments. It counts as nextest, because
 /// that is its first argument.
-fn under_fake_nextest(test: &Command, script: &str) -> Command {
+pub(crate) fn under_fake_nextest(test: &Command, script: &str) -> Command {
     let mut runner = Command::new("sh");
     without_harness(&mut runner)
         .arg("nextest")

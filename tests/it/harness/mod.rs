@@ -22,6 +22,8 @@ mod groups;
 mod hangs;
 mod interrupts;
 mod labels;
+#[cfg(unix)] // Needs a shell.
+mod later_output;
 mod live_output;
 mod macros;
 mod options;

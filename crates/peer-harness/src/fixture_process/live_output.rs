@@ -36,10 +36,10 @@ struct QueueReader {
     unsent: Option<LiveMessage>,
 }
 
-/// Makes this process queue the output of its peers, and of the shared servers that it uses itself.
+/// Makes this process queue the output of its peers. The fixture processes that it starts do so, too.
 pub(super) fn enable() {
     let (sink, events) = event_channel();
-    output_follower::show_in(&sink);
+    output_follower::enable_without_following();
 
     let reader = QueueReader {
         events,

@@ -86,6 +86,9 @@ impl FixtureProcessClient {
             match client.send_request(request, None) {
                 Ok((reply, resources)) => {
                     client.resources = resources;
+                    for called_function in &client.resources.functions {
+                        output_follower::follow(called_function);
+                    }
                     if !address.is_hook {
                         // The process of a function serves only one request on each connection.
                         client.stream = None;

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
@@ -23,6 +24,9 @@ const ACCEPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Where the lines go. It is set only if this process shows them.
 static SINK: OnceLock<EventSink> = OnceLock::new();
 
+/// Whether this is a fixture process of a run that shows the lines.
+static IS_SHOWN_BY_CLIENTS: AtomicBool = AtomicBool::new(false);
+
 /// The sockets of the shared functions whose output this process has asked for.
 static FOLLOWED_FUNCTIONS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 
@@ -32,8 +36,15 @@ pub(crate) fn show_in(sink: &EventSink) {
     SINK.get_or_init(|| sink.clone());
 }
 
+/// Records in a fixture process that its run shows the output. Such a process follows no other one:
+/// it would stay the only follower until the run ends, and keep the lines from later test processes.
+pub(crate) fn enable_without_following() {
+    IS_SHOWN_BY_CLIENTS.store(true, Ordering::SeqCst);
+}
+
+/// Whether the fixture processes that this process starts must queue their output.
 pub(super) fn is_enabled() -> bool {
-    SINK.get().is_some()
+    SINK.get().is_some() || IS_SHOWN_BY_CLIENTS.load(Ordering::SeqCst)
 }
 
 /// Receives the output of the fixture process at `address` from now on, if this process shows it.
