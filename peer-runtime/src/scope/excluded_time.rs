@@ -37,7 +37,8 @@ impl ExcludedActivity {
 
 /// Finishes an activity, also after a panic. An activity that stayed in progress would keep the
 /// time limit from ever expiring.
-struct ActivityGuard<'a> {
+#[must_use]
+pub struct ActivityGuard<'a> {
     time: &'a ExcludedTime,
     activity: ExcludedActivity,
 }
@@ -63,15 +64,20 @@ impl ExcludedTime {
 
     /// Calls `run`, and excludes the time that it takes, but no more than `limit`.
     pub fn exclude_up_to<T>(&self, limit: Duration, run: impl FnOnce() -> T) -> T {
+        let _guard = self.begin_activity(limit);
+        run()
+    }
+
+    /// Excludes the time until the guard is dropped, but no more than `limit`.
+    pub fn begin_activity(&self, limit: Duration) -> ActivityGuard<'_> {
         let started_at = Instant::now();
         let activity = ExcludedActivity { started_at, limit };
         self.0.lock().in_progress.push(activity);
 
-        let _guard = ActivityGuard {
+        ActivityGuard {
             time: self,
             activity,
-        };
-        run()
+        }
     }
 
     /// The time so far, including that of current activities and of all builds in this process.

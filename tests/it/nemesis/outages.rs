@@ -179,6 +179,11 @@ async fn a_hang_of_only_the_reads_is_a_note() {
 }
 
 #[peer_test]
+async fn the_wait_for_a_partial_outage_does_not_count_against_the_timetrap() {
+    run(&mut under_main!("gets_back_the_time_of_a_wait")).passed();
+}
+
+#[peer_test]
 async fn a_hang_of_only_one_client_is_a_note() {
     assert_only_note(
         under_main!("one_client_hangs_until_the_kill"),

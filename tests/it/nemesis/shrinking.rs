@@ -3,7 +3,7 @@
 use peer::prelude::*;
 use support::dumps::{bundles, dumping};
 use support::outcomes::faults_in;
-use support::{Folder, run, says, under_main};
+use support::{Folder, needs, run, says, under_main};
 
 use super::failed_run::{ALWAYS_FAILED, FailedRun};
 use super::replay::run_forgetful;
@@ -90,4 +90,67 @@ async fn an_allowed_idle_fault_is_a_note_unless_all_faults_are_idle() -> peer::R
         .failed()
         .says(&["never printed", "Warning::Fault"]);
     Ok(())
+}
+
+/// Checks that `allow_idle_faults` lets a strict subject pass with `idle_fault` only beside a kill.
+#[track_caller]
+fn assert_note_only_beside_a_kill(name: &str, idle_fault: &str) {
+    let mut subject = under_main!(name);
+    let file = priv_dir().unwrap().join("shrunk.txt");
+    subject.env("PEER_NEMESIS", &file);
+    let mut replay = |faults: &str| {
+        let schedule = format!("peer schedule 8\nallow_idle_faults\n{faults}\nend");
+        std::fs::write(&file, schedule).unwrap();
+        run(&mut subject)
+    };
+
+    replay(idle_fault).failed().says(&["Warning::Fault"]);
+    replay(&format!("{idle_fault}\nkill 0 for 1ms"))
+        .passed()
+        .says(&["note (fault)"]);
+}
+
+#[peer_group]
+mod with_clocks {
+    use super::*;
+
+    #[init_per_group]
+    async fn needs_clocks() {
+        needs::clocks().await;
+    }
+
+    #[peer_test]
+    async fn an_unread_clock_fault_is_idle() {
+        assert_note_only_beside_a_kill("mended_with_clocks", "advance_clock 1h 0 for 1ms");
+    }
+}
+
+#[peer_group]
+mod with_networks {
+    use super::*;
+
+    #[init_per_group]
+    async fn needs_networks() {
+        needs::networks().await;
+    }
+
+    #[peer_test(weight = 2)]
+    async fn a_network_fault_without_traffic_is_idle() {
+        assert_note_only_beside_a_kill("mended_with_a_network", "isolate 0 for 1ms");
+    }
+}
+
+#[peer_group]
+mod with_disks {
+    use super::*;
+
+    #[init_per_group]
+    async fn needs_disks() {
+        needs::disks().await;
+    }
+
+    #[peer_test]
+    async fn a_delay_that_meets_no_sync_is_idle() {
+        assert_note_only_beside_a_kill("mended_with_disks", "delay_syncs 1ms 0 for 1ms");
+    }
 }

@@ -104,8 +104,9 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// poll or wait for a lease, and a client may be bound to a node that is still catching up. Unless
 /// your system has such a reason, the note shows a hang.
 ///
-/// No such wait begins while the earlier ones have taken more than 3 s plus a tenth of the run. A
-/// test that allows [`Warning::History`] has neither the waits nor the notes.
+/// No such wait begins while the earlier ones have taken more than 3 s plus a tenth of the run. The
+/// waits do not count against the test's `timetrap`. A test that allows [`Warning::History`] has
+/// neither the waits nor the notes.
 ///
 /// # What a pass shows
 ///

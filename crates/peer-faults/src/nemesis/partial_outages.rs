@@ -4,13 +4,14 @@
 //! A healthy system can look the same: a read may block by design, a lease may hold up reads, and a
 //! client may be bound to a node that is still catching up. A history knows neither what a request
 //! waits for nor which node it goes to. So a partial outage is only a note, and the waits for its
-//! end take a bounded share of the run.
+//! end take a bounded share of the run, and do not count against the test's time limit.
 
 use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
 use peer_base::util::timeouts::format_tenths;
 use peer_runtime::eventually;
+use peer_runtime::facade::scope::Scope;
 use peer_runtime::facade::verdicts::WarningMessage;
 
 use super::nodes::board::Board;
@@ -48,6 +49,7 @@ struct NotedGroup {
 pub(super) struct PartialOutageWatch<'a> {
     recovery: &'a Recovery,
     board: &'a Board,
+    scope: &'a Scope,
     started_at: Instant,
     /// The time of all waits so far.
     waited: Cell<Duration>,
@@ -56,10 +58,11 @@ pub(super) struct PartialOutageWatch<'a> {
 }
 
 impl<'a> PartialOutageWatch<'a> {
-    pub(super) fn new(recovery: &'a Recovery, board: &'a Board) -> Self {
+    pub(super) fn new(recovery: &'a Recovery, board: &'a Board, scope: &'a Scope) -> Self {
         Self {
             recovery,
             board,
+            scope,
             started_at: Instant::now(),
             waited: Cell::default(),
             noted: RefCell::default(),
@@ -86,7 +89,9 @@ impl<'a> PartialOutageWatch<'a> {
         // The limit counts from now. The earlier time may have been an outage of all clients.
         let began = Instant::now();
         let waiting = eventually(limit, async || suspects.iter().all(Suspect::is_cleared));
+        let exclusion = self.scope.excluded_time().begin_activity(limit);
         let result = self.board.while_empty(waiting).await;
+        drop(exclusion);
         self.waited.update(|waited| waited + began.elapsed());
 
         if let Some(Err(_)) = result {

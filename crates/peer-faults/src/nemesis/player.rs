@@ -94,10 +94,11 @@ impl<'a> Player<'a> {
     /// returns.
     pub(super) async fn play(&self, plan: &Plan) -> Result<(), Error> {
         let is_repeated = self.trial.round().is_some() || plan.schedule.repeat.is_some();
+        let tolerates_idle_faults = is_repeated || plan.schedule.allows_idle_faults;
         let injector = Injector::new(
             &self.cluster,
             &plan.schedule,
-            is_repeated,
+            tolerates_idle_faults,
             self.recovery.limit,
             &self.stop,
         );
@@ -121,12 +122,22 @@ impl<'a> Player<'a> {
         self.warn_of_vacant_roles(plan);
 
         // A run in which no fault has had an effect has tested nothing, so its warnings stay.
-        if plan.schedule.allows_idle_faults && !self.trial.effective_injections().is_empty() {
+        if plan.schedule.allows_idle_faults && self.has_any_fault_had_effect() {
             untested::turn_idle_faults_into_notes(self.cluster.scope.incidents());
         }
 
         let evidence = injector.evidence.into_inner();
         self.judge(plan, outcome, crash, &evidence).await
+    }
+
+    fn has_any_fault_had_effect(&self) -> bool {
+        // A delay of syncs counts as effective once it begins. Only the disk knows whether it has
+        // met a sync.
+        let warnings = self.cluster.scope.incidents().fault_warnings();
+        let has_met_sync = untested::has_any_fault_met_sync(&warnings);
+        self.trial.effective_injections().iter().any(|injection| {
+            has_met_sync || !matches!(injection.played.action, Action::DelaySyncs(_))
+        })
     }
 
     /// Returns the first incident of a node that fails the run, and stops the run. Returns `None`
@@ -188,7 +199,11 @@ impl<'a> Player<'a> {
             roles: &self.roles,
             recovery: &self.recovery,
             outages: OutageWatch::new(&self.recovery),
-            partial_outages: PartialOutageWatch::new(&self.recovery, &injector.board),
+            partial_outages: PartialOutageWatch::new(
+                &self.recovery,
+                &injector.board,
+                &self.cluster.scope,
+            ),
             board: &injector.board,
             evidence: &injector.evidence,
             requests: request_sender,

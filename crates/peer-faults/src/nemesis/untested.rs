@@ -63,7 +63,16 @@ pub(super) fn may_another_pass_refute(warnings: &[PendingWarning]) -> bool {
     })
 }
 
-/// Replaces each warning that a fault or an overlap has had no effect with a note.
+/// Whether a sync has disproved the warning that a fault of a disk has met none.
+pub(super) fn has_any_fault_met_sync(warnings: &[PendingWarning]) -> bool {
+    warnings.iter().any(|warning| {
+        matches!(warning.message(), WarningMessage::NoSync { .. })
+            && warning.active_message().is_none()
+    })
+}
+
+/// Replaces each warning that a fault or an overlap has had no effect with a note. In a schedule
+/// that allows idle faults, those of the network and of clocks are reported as `FaultIdle`.
 pub(super) fn turn_idle_faults_into_notes(incidents: &Incidents) {
     use WarningMessage::*;
 
@@ -72,12 +81,9 @@ pub(super) fn turn_idle_faults_into_notes(incidents: &Incidents) {
             message @ (TriggerNotFired(_)
             | FaultIdle(_)
             | OverlapMissed { .. }
-            | NoTraffic(_)
             | NoSync { .. }
             | NoFile(_)
-            | NoTear(_)
-            | ClockNotRead(_)
-            | SkipNotRead(_)),
+            | NoTear(_)),
         ) = warning.active_message()
         {
             incidents.raise_warning(FaultNote(message.to_string()));
@@ -210,6 +216,18 @@ mod tests {
             untested.unrefuted_warnings(),
             [RoleNotFound(a()), FaultIdle(b())]
         );
+    }
+
+    #[test]
+    fn only_a_withdrawn_warning_shows_that_a_fault_has_met_a_sync() {
+        let no_sync = [NoSync {
+            node: "a".into(),
+            fault: "slow syncs".into(),
+        }];
+        assert!(has_any_fault_met_sync(&round(&[], &no_sync).warnings));
+
+        let idle = round(&no_sync, &[NoTear("a".into())]);
+        assert!(!has_any_fault_met_sync(&idle.warnings));
     }
 
     #[test]

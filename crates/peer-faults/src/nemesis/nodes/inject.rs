@@ -38,8 +38,9 @@ pub(crate) struct Injector<'a> {
     steps: &'a [Step],
     /// Whether the schedule has faults that overlap.
     has_overlaps: bool,
-    /// Whether a later pass or round can make up for a fault without an effect.
-    is_repeated: bool,
+    /// Whether any fault may have no effect, because a later pass or round can make up for that, or
+    /// because the schedule allows it.
+    tolerates_idle_faults: bool,
     /// The limit that `Nemesis::recovery` sets.
     recovery: Duration,
     stop: &'a watch::Sender<bool>,
@@ -63,7 +64,7 @@ impl<'a> Injector<'a> {
     pub(crate) fn new(
         cluster: &'a Cluster,
         schedule: &'a Schedule,
-        is_repeated: bool,
+        tolerates_idle_faults: bool,
         recovery: Duration,
         stop: &'a watch::Sender<bool>,
     ) -> Self {
@@ -76,7 +77,7 @@ impl<'a> Injector<'a> {
             cluster,
             steps: &schedule.steps,
             has_overlaps: schedule.has_overlaps(),
-            is_repeated,
+            tolerates_idle_faults,
             recovery,
             stop,
             controllers,
@@ -135,7 +136,9 @@ impl<'a> Injector<'a> {
     /// silenced the nodes, and a trigger may fire at a quiet moment. That is worth a warning only
     /// if the fault never has an effect.
     fn may_be_idle(&self, index: usize) -> bool {
-        self.is_repeated || self.has_overlapped(index) || self.steps[index].trigger.is_some()
+        self.tolerates_idle_faults
+            || self.has_overlapped(index)
+            || self.steps[index].trigger.is_some()
     }
 
     /// Keeps a network fault that has begun in effect, and heals it.
