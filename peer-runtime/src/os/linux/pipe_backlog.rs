@@ -3,6 +3,7 @@
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 
 use peer_base::os::byte_stream::ByteStream;
+use peer_base::os::procfs::ProcDir;
 use rustix::fs::{Mode, OFlags};
 
 /// A further read end of a pipe, which never reads. It keeps the content of the pipe after all
@@ -12,7 +13,7 @@ pub(crate) struct PipeBacklog(OwnedFd);
 impl PipeBacklog {
     /// Returns `None` if `write_end` is no pipe, or if this process is out of descriptors.
     pub(crate) fn watch(write_end: &ByteStream) -> Option<Self> {
-        let path = format!("/proc/self/fd/{}", write_end.as_fd().as_raw_fd());
+        let path = ProcDir::Own.descriptor_path(write_end.as_fd().as_raw_fd());
         let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
         rustix::fs::open(path, flags, Mode::empty()).ok().map(Self)
     }
