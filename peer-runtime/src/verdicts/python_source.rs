@@ -7,7 +7,7 @@
 //!
 //! This is a heuristic, and it gets no further cases.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::path::Path;
 
@@ -15,6 +15,8 @@ use peer_base::diag::location::Location;
 
 /// What a traceback calls the script of `python -c`.
 const INLINE_SCRIPT_NAME: &str = "<string>";
+/// The letters of the interpreter's options that can stand before the `c` in one argument.
+const OPTIONS_WITHOUT_VALUE: &str = "bBdEiIOPqRsSuvx";
 /// The size of the largest script that is read.
 const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 /// The classes of the standard library that `except Exception` does not catch.
@@ -47,13 +49,15 @@ pub(crate) struct PythonSources {
 
 impl PythonSources {
     pub(crate) fn of_local_process(command_line: &[OsString]) -> Self {
+        // A wrapper such as `taskset` has a `-c` of its own.
+        let interpreter = command_line.iter().position(|word| is_interpreter(word));
         // A script that passes `-c` to a child shares its name with the script of that child.
-        let inline_script = command_line
+        let inline_script = command_line[interpreter.unwrap_or(0)..]
             .iter()
-            .skip_while(|argument| *argument != "-c")
+            .skip_while(|argument| !argument.to_str().is_some_and(is_script_option))
             .nth(1)
             .and_then(|script| script.to_str())
-            .filter(|script| !words(script).any(|word| word == "-c"));
+            .filter(|script| !words(script).any(is_script_option));
 
         Self {
             has_local_files: true,
@@ -84,6 +88,19 @@ impl PythonSources {
         }
         fs::read_to_string(file).ok()
     }
+}
+
+fn is_interpreter(program: &OsStr) -> bool {
+    let name = Path::new(program).file_name().and_then(OsStr::to_str);
+    name.is_some_and(|name| name.starts_with("python"))
+}
+
+/// Whether `argument` is `-c`, alone or behind other options, as in `-uc`.
+fn is_script_option(argument: &str) -> bool {
+    argument
+        .strip_prefix('-')
+        .and_then(|options| options.strip_suffix('c'))
+        .is_some_and(|others| others.chars().all(|c| OPTIONS_WITHOUT_VALUE.contains(c)))
 }
 
 /// A line of a script that is neither empty nor a comment.
@@ -179,6 +196,27 @@ mod tests {
             .find(|(_, line)| line.contains("vote()"))
             .unwrap();
         is_handled(script, number, class)
+    }
+
+    #[test]
+    fn the_inline_script_follows_the_option_of_the_interpreter() {
+        let script_of = |command_line: &str| {
+            let command_line: Vec<_> = command_line.split(' ').map(OsString::from).collect();
+            PythonSources::of_local_process(&command_line).inline_script
+        };
+
+        for command_line in [
+            "python3 -c vote()",
+            "pypy3 -c vote()",
+            "python3 -uc vote()",
+            "python3 -Wignore::kv.Sync -Bc vote() -c kv.conf",
+            "taskset -c 0 /usr/bin/python3.12 -c vote()",
+        ] {
+            let script = script_of(command_line);
+            assert_eq!(script.as_deref(), Some("vote()"), "{command_line}");
+        }
+        assert_eq!(script_of("python3 kv.py"), None);
+        assert_eq!(script_of("python3 -c run('python3','-uc',job)"), None);
     }
 
     #[test]

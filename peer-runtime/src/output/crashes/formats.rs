@@ -83,6 +83,9 @@ pub(super) enum CrashContinuation {
     MessageAndLocation,
     /// Indented frames follow, outermost first, and then the message.
     Traceback,
+    /// An indented source line and its underline may follow. The report counts only if the next
+    /// line is the message of a syntax error.
+    SyntaxError,
     /// A line that begins with `SUMMARY: ` has the message, with the source location.
     Summary,
     /// Healthy servers print such lines, too. The report counts only if a line with this beginning
@@ -219,6 +222,17 @@ pub(super) const CRASH_FORMATS: &[CrashFormat] = &[
             is_outermost_traceback.then(|| ReportStart {
                 report: PrintedCrashReport::new(Exception, Survives, ""),
                 continuation: CrashContinuation::Traceback,
+            })
+        },
+    },
+    // A syntax error in the main script has no traceback, and its location names no function.
+    CrashFormat {
+        markers: &["  File \""],
+        parse: |line| {
+            let (_file, number) = line.after.split_once("\", line ")?;
+            (line.before.is_empty() && is_number(number)).then(|| ReportStart {
+                report: PrintedCrashReport::new(Exception, MayEnd, ""),
+                continuation: CrashContinuation::SyntaxError,
             })
         },
     },

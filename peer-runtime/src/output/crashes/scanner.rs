@@ -101,6 +101,7 @@ impl CrashParseStage {
         match self {
             Self::AfterAbort => 1,
             Self::Awaiting(CrashContinuation::MessageAndLocation) => 2,
+            Self::Awaiting(CrashContinuation::SyntaxError) => 3,
             // An empty line follows, and then the first line of the next traceback.
             Self::AfterTraceback { is_chained: true } => 2,
             Self::AfterTraceback { is_chained: false } => MAX_LINES_TO_CHAIN,
@@ -231,7 +232,9 @@ impl CrashScanner {
         } = start;
 
         let is_announced_now = match continuation {
-            CrashContinuation::ConfirmedBy(_) | CrashContinuation::MessageAndLocation => false,
+            CrashContinuation::ConfirmedBy(_)
+            | CrashContinuation::MessageAndLocation
+            | CrashContinuation::SyntaxError => false,
             // A chained traceback revises the report of the previous traceback.
             CrashContinuation::Traceback => self.chained_traceback().is_none(),
             CrashContinuation::Nothing
@@ -341,7 +344,10 @@ impl OpenReport {
 
     /// Whether this report stays open, although a line looks like the start of another one.
     fn suppresses(&self, other: &ReportStart) -> bool {
-        let is_unconfirmed = matches!(other.continuation, CrashContinuation::ConfirmedBy(_));
+        let is_unconfirmed = matches!(
+            other.continuation,
+            CrashContinuation::ConfirmedBy(_) | CrashContinuation::SyntaxError
+        );
         // Node.js begins a report with `^^^` below a source line, and prints the message later.
         let is_underline = is_unconfirmed && other.report.message.is_empty();
 
@@ -369,6 +375,7 @@ impl OpenReport {
                 CrashContinuation::Traceback => {
                     self.add_first_frame(python::without_group_border(line))
                 }
+                CrashContinuation::SyntaxError => self.look_for_syntax_error(line),
                 CrashContinuation::Summary => self.look_for_summary(line),
             },
             CrashParseStage::Frames => self.add_later_frame(python::without_group_border(line)),
@@ -422,6 +429,19 @@ impl OpenReport {
             self.report.set_message(line);
         }
         LineEffect::NotConsumed
+    }
+
+    fn look_for_syntax_error(&mut self, line: &str) -> LineEffect {
+        if line.starts_with(' ') || line.is_empty() {
+            return LineEffect::Consumed;
+        }
+
+        self.close();
+        if !python::is_syntax_error(line) {
+            return LineEffect::NotConsumed;
+        }
+        self.report.set_message(line);
+        LineEffect::Confirmed
     }
 
     /// Reads the line after Python's `Traceback`. Frames are indented, and the outermost comes

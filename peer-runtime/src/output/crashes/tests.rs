@@ -350,6 +350,31 @@ fn caught(text: &str) -> Vec<bool> {
     read(text).iter().map(|report| report.is_caught).collect()
 }
 
+const SYNTAX_ERROR: &str =
+    "  File \"kv.py\", line 1\n    x = (\n        ^\nSyntaxError: '(' was never closed\n";
+
+#[test]
+fn a_syntax_error_in_the_main_script_is_a_crash() {
+    let without_underline =
+        "  File \"kv.py\", line 2\n    x\nIndentationError: unexpected indent\n";
+    for text in [SYNTAX_ERROR, without_underline] {
+        let reports = read(text);
+        assert_eq!(reports.len(), 1, "{text}");
+        assert_eq!(reports[0].message, text.lines().last().unwrap());
+        assert!(!reports[0].is_caught && reports[0].explains_exit(&Reason::Exited(1)));
+    }
+}
+
+#[test]
+fn a_location_alone_is_no_syntax_error() {
+    let logged = traceback("serve").replace("KeyError: 1\n", SYNTAX_ERROR);
+    assert_eq!(caught(&logged), [true]);
+
+    let location = "  File \"kv.py\", line 1\n";
+    assert_eq!(read(&format!("{location}slow callback\n")), []);
+    assert_eq!(read(&format!("{location}Segmentation fault\n")).len(), 1);
+}
+
 #[test]
 fn loguru_marks_the_frame_that_caught_an_exception() {
     let text = "Traceback (most recent call last):

@@ -104,6 +104,13 @@ pub(super) fn exception_class(line: &str) -> Option<&str> {
     class.chars().all(is_in_name).then_some(class)
 }
 
+pub(super) fn is_syntax_error(line: &str) -> bool {
+    matches!(
+        exception_class(line),
+        Some("SyntaxError" | "IndentationError" | "TabError")
+    )
+}
+
 /// Whether an exception tells of a crashed child, as those of `subprocess` and of celery do.
 pub(super) fn names_crash_signal(message: &str) -> bool {
     message
