@@ -2,7 +2,9 @@
 
 use peer::prelude::*;
 use peer::{Line, UNLIMITED};
-use support::{CONNECTIONS, DEADLINE, Harness, SHORT, command, gone, run, say, test_name, tool};
+use support::{
+    CONNECTIONS, DEADLINE, Harness, SHORT, command, gone, run, say, says, test_name, tool,
+};
 
 /// Returns an action of the tool that prints these bytes.
 fn print(bytes: impl AsRef<[u8]>) -> peer::Result<String> {
@@ -138,6 +140,29 @@ async fn a_wait_for_output_finds_each_prompt_once() -> peer::Result {
     assert_eq!(peer.next_line().await?, "up");
     assert_eq!(peer.next_line().await?, "Name: Name: ");
     assert!(peer.wait_for_output("never").await.unwrap_err().is_noproc());
+    Ok(())
+}
+
+#[peer_test]
+async fn a_wait_for_output_does_not_speak_of_a_line() -> peer::Result {
+    let peer = peer::start_link(fed_tool(&["cat"])).await?;
+
+    let for_text = peer.wait_for_output("Name: ").timeout(SHORT).await;
+    says(
+        for_text.unwrap_err(),
+        &[
+            "waiting for output that contains \"Name: \"",
+            "did not print such output within",
+        ],
+    );
+
+    peer.end_input()?;
+    peer.gone().await;
+    let for_closure = peer.wait_for_output(|text: &str| text.ends_with(':')).await;
+    says(
+        for_closure.unwrap_err(),
+        &["waiting for output that the closure accepts"],
+    );
     Ok(())
 }
 
