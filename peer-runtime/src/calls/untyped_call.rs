@@ -40,7 +40,8 @@ use crate::verdicts::observation::Observation;
 
 const STILL_RUNNING_HINT: &str =
     "the function is still running in the node; set a longer limit with `.timeout(..)`";
-const CANCELLED_HINT: &str = "the call is cancelled; set a longer limit with `.timeout(..)`";
+const CANCELLED_HINT: &str = "the call is cancelled, which can hide a deadlock (see \
+                              `Remote::with_ref`); set a longer limit with `.timeout(..)`";
 const UNDEF_HINT: &str = "check the names of the module and the function; the function needs \
                      `#[remote]`, and the node's executable must link its crate, for example with \
                      `use mydb as _;`";

@@ -206,6 +206,17 @@ impl<T: 'static> Remote<T> {
     /// The calls share the object's thread, as the futures of `join!` do. So they interleave at
     /// their `await`s, and `T` need not be `Sync`. A call that blocks holds up the others.
     ///
+    /// # Finding a deadlock
+    /// A cancelled call releases its locks and closes its connections before a report can inspect
+    /// the nodes. So after a time-out, the report shows where the call has waited, but not the chain
+    /// of waits or the deadlock that it was part of. To see those, keep the call running until the
+    /// test fails:
+    ///
+    /// - Give the call `.timeout(peer::UNLIMITED)`, and let the test's timetrap expire, as with
+    ///   `#[peer_test(timetrap = "10s")]`. The report then inspects the nodes before it drops the call.
+    /// - Or use [`with`](Self::with), which runs on after a time-out, if the calls of the object can
+    ///   take turns.
+    ///
     /// # Errors
     /// The same as [`with`](Self::with).
     #[doc(alias = "concurrent")]

@@ -57,7 +57,7 @@ async fn a_time_out_cancels_the_call(nodes: Nodes) -> peer::Result {
     let kept = lock.with_ref((), keep_lock).timeout(SHORT).await;
     let error = kept.unwrap_err();
     assert!(error.is_timeout());
-    says(error, &["cancelled"]);
+    says(error, &["cancelled", "can hide a deadlock"]);
 
     assert!(lock.with_ref((), is_free).await?);
     Ok(lock.release().await?)
@@ -148,4 +148,16 @@ fn a_report_says_where_a_cancelled_call_has_waited() {
     let waiting = text.lines().find_map(|line| line.split_once("waits at: "));
     let (_, location) = waiting.unwrap_or_else(|| panic!("no location in:\n{text}"));
     support::runs::assert_has_line(&text, &["closure at", location, "which cancels it"]);
+}
+
+#[cfg(unix)] // Needs stacks.
+#[peer_test]
+fn the_timetrap_shows_a_call_that_is_not_cancelled() {
+    let ran = run(&mut under_libtest!("hangs_until_timetrap")).failed();
+    let text = ran.text();
+    let waiting = text.lines().find_map(|line| line.split_once("waits at: "));
+    let (_, location) = waiting.unwrap_or_else(|| panic!("no location in:\n{text}"));
+
+    support::runs::assert_has_line(&text, &["closure at", location]);
+    assert!(!text.contains("which cancels it"), "{text}");
 }
