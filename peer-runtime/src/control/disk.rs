@@ -351,7 +351,9 @@ impl Disk {
             drops.wait().await;
             self.kill_and_roll_back(tear).await
         });
-        loss.await.ok_or_else(|| io_thread_ended_error(POWER_OFF))?
+        let result = loss.await.ok_or_else(|| io_thread_ended_error(POWER_OFF))?;
+        current.lifecycle.wait_for_forwarded_output().await;
+        result
     }
 
     /// Kills the peer, and undoes the changes that it has not synced. Fails before the kill if the

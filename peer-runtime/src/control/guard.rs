@@ -29,7 +29,8 @@ use crate::state::handle::EndRequester;
 ///
 /// The drop blocks its thread, and works in synchronous and asynchronous code. It ends the current
 /// process of the peer, also after a restart, and does nothing to a peer that is already down. It
-/// does not excuse a crash.
+/// does not excuse a crash. When it returns, the output that libtest captures for a plain test has
+/// the peer's last lines.
 ///
 /// # Reports
 /// Guards drop before a failing test returns its error. So the state of the peers is recorded before

@@ -57,6 +57,7 @@ impl Peer {
         let current = self.current();
         async move {
             let reason = current.lifecycle.wait_gone().await;
+            current.lifecycle.wait_for_forwarded_output().await;
             // The test receives the reason, which can excuse a crash.
             current.observe(Observation::Reason);
             reason
@@ -286,34 +287,46 @@ impl Peer {
 /// Implements [`Peer::stop`].
 pub(super) fn stop_process(current: Arc<Incarnation>) -> Stop {
     Stop(Box::pin(async move {
-        current.record_end_attempt("stop");
-        let drops = PendingDrops::before_stop(&*current.owner);
-        let stopped = if drops.is_empty() {
-            request_stop(&current)?
-        } else {
-            // Wait on the I/O thread, so that the stop follows even if this future is dropped.
-            let current = Arc::clone(&current);
-            let request = io_thread::run(async move {
-                drops.wait().await;
-                request_stop(&current)
-            });
-            request
-                .await
-                .ok_or_else(|| io_thread_ended_error("stop"))??
-        };
-        if stopped.await.is_ok() {
-            return Ok(());
-        }
-
-        // The process exited for another reason first. Wait on the I/O thread, because the
-        // caller may be a thread-local destructor, in which waiting with tokio panics.
-        let error = io_thread::run(async move { wait_for_down_error(&current, "stop").await });
-        Err(error.await.unwrap_or_else(|| io_thread_ended_error("stop")))
+        let result = stop_and_wait(Arc::clone(&current)).await;
+        current.lifecycle.wait_for_forwarded_output().await;
+        result
     }))
+}
+
+async fn stop_and_wait(current: Arc<Incarnation>) -> Result<(), Error> {
+    current.record_end_attempt("stop");
+    let drops = PendingDrops::before_stop(&*current.owner);
+    let stopped = if drops.is_empty() {
+        request_stop(&current)?
+    } else {
+        // Wait on the I/O thread, so that the stop follows even if this future is dropped.
+        let current = Arc::clone(&current);
+        let request = io_thread::run(async move {
+            drops.wait().await;
+            request_stop(&current)
+        });
+        request
+            .await
+            .ok_or_else(|| io_thread_ended_error("stop"))??
+    };
+    if stopped.await.is_ok() {
+        return Ok(());
+    }
+
+    // The process exited for another reason first. Wait on the I/O thread, because the
+    // caller may be a thread-local destructor, in which waiting with tokio panics.
+    let error = io_thread::run(async move { wait_for_down_error(&current, "stop").await });
+    Err(error.await.unwrap_or_else(|| io_thread_ended_error("stop")))
 }
 
 /// Implements [`Peer::kill`].
 pub(super) async fn kill_process(current: Arc<Incarnation>) -> Result<(), Error> {
+    let result = kill_and_wait(Arc::clone(&current)).await;
+    current.lifecycle.wait_for_forwarded_output().await;
+    result
+}
+
+async fn kill_and_wait(current: Arc<Incarnation>) -> Result<(), Error> {
     current.record_end_attempt("kill");
     current.observe(Observation::EndAttempt);
     check_not_down(&current, "kill")?;

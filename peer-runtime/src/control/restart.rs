@@ -148,6 +148,7 @@ pub async fn restart_process(
         result
     });
     let result = task.await.ok_or_else(|| io_thread_ended_error(RESTART))?;
+    old.lifecycle.wait_for_forwarded_output().await;
 
     if result.is_err() {
         // Mark the failure as seen by the test, but only if a new process exists. The error says

@@ -147,9 +147,18 @@ async fn wait_for_job(job: &mut Option<EventFuture>) -> LifecycleEvent {
 }
 
 impl ControlTask {
-    /// Supervises one process of a peer from its boot to its exit. Then reads its remaining output,
-    /// and publishes how it has ended.
-    pub(crate) async fn run(mut self, setup: ConnectionSetup) {
+    /// Runs one process of a peer, from its boot until its last output has been forwarded.
+    pub(crate) async fn run(self, setup: ConnectionSetup) {
+        let peer = Arc::clone(&self.peer);
+        self.supervise(setup).await;
+
+        peer.owner.forward_last_output(&peer.identity.name).await;
+        peer.lifecycle.publish_output_forwarded();
+    }
+
+    /// Supervises the process from its boot to its exit. Then reads its remaining output, and
+    /// publishes how it has ended.
+    async fn supervise(mut self, setup: ConnectionSetup) {
         let peer = Arc::clone(&self.peer);
         self.log_boot_step(&format!("spawned as os pid {}", peer.identity.os_pid()));
         let crash_handler = CrashHandler::from_spec(&setup.spec);

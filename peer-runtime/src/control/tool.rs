@@ -59,6 +59,7 @@ pub(crate) async fn wait_for_output(start: Start) -> Result<String, Error> {
     let mut guard = AbandonOnDrop::new(peer);
     let reason = tool.lifecycle.wait_gone().await;
     guard.disarm();
+    tool.lifecycle.wait_for_forwarded_output().await;
 
     tool.observe(Observation::Output);
     if tool.has_crashed() {

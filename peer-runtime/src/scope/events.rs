@@ -50,10 +50,6 @@ impl PeerEventSink for Scope {
                 output,
                 observations,
             } => {
-                self.0
-                    .plain_test
-                    .teardown
-                    .record_peer_down(name, Instant::now());
                 // This runs only if a broken barrier tells the test of the exit. That observation
                 // can excuse a crash.
                 let observe_exit = || observations.add(Observation::Error);
@@ -118,6 +114,18 @@ impl PeerOwner for Scope {
 
     fn has_ended(&self) -> bool {
         self.has_ended()
+    }
+
+    fn forward_last_output<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>> {
+        Box::pin(async move {
+            let plain_test = &self.0.plain_test;
+            plain_test.flush_output().await;
+            // A guard's drop returns only now, so the wait must not count as a pause in a teardown.
+            plain_test.teardown.record_peer_down(name, Instant::now());
+        })
     }
 
     fn has_unsent_drops(&self) -> bool {

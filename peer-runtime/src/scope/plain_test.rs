@@ -2,12 +2,14 @@
 //! works, and which drops are the test's teardown. The same rules apply to a `#[peer_test]` that
 //! uses pools or guards.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
+use tokio::sync::oneshot;
 
 use crate::state::pool_thread::PoolThread;
 use crate::verdicts::teardown::TeardownTracker;
@@ -16,12 +18,20 @@ use crate::verdicts::teardown::TeardownTracker;
 /// thread, which is therefore still exiting.
 const THREAD_EXIT_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// How long the end of a peer waits for its last lines to be forwarded.
+const OUTPUT_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Begins a flush without blocking. The channel closes once the lines so far have been forwarded.
+type OutputFlush = Box<dyn Fn() -> oneshot::Receiver<()> + Send + Sync>;
+
 #[derive(Default)]
 pub(super) struct PlainTestState {
     /// The threads that have used the scope while they may have been working for another test.
     pool_threads: Mutex<Vec<PoolThread>>,
     has_disowned_threads: AtomicBool,
     keeps_resources_until_exit: AtomicBool,
+    /// Set if the peers' output is forwarded into the output that libtest captures.
+    output_flush: OnceLock<OutputFlush>,
     pub(super) teardown: TeardownTracker,
 }
 
@@ -50,6 +60,17 @@ impl PlainTestState {
 
     pub(super) fn has_disowned_threads(&self) -> bool {
         self.has_disowned_threads.load(Ordering::SeqCst)
+    }
+
+    pub(super) fn set_output_flush(&self, flush: OutputFlush) {
+        self.output_flush.get_or_init(|| flush);
+    }
+
+    /// Waits until libtest has captured the lines that have been read so far.
+    pub(super) async fn flush_output(&self) {
+        if let Some(begin_flush) = self.output_flush.get() {
+            io_thread::within(Deadline::after(OUTPUT_FLUSH_TIMEOUT), begin_flush()).await;
+        }
     }
 
     /// Makes the directory and the ports last until the process exits.

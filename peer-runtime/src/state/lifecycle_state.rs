@@ -29,6 +29,8 @@ pub struct LifecycleState {
     status: Mutex<LifecycleStatus>,
     requests: mpsc::UnboundedSender<QueuedRequest>,
     gone: watch::Sender<bool>,
+    /// Set after `gone`, once the owner has forwarded the last output of the process.
+    output_forwarded: watch::Sender<bool>,
     /// When the process was first seen to be exiting. Reset to `None` whenever the process is seen
     /// to be healthy.
     pub(crate) ending_since: Mutex<Option<Instant>>,
@@ -62,6 +64,7 @@ impl LifecycleState {
     pub(crate) fn new() -> (Self, mpsc::UnboundedReceiver<QueuedRequest>) {
         let (sender, receiver) = mpsc::unbounded_channel();
         let (gone, _) = watch::channel(false);
+        let (output_forwarded, _) = watch::channel(false);
 
         let lifecycle = Self {
             status: Mutex::new(LifecycleStatus {
@@ -71,6 +74,7 @@ impl LifecycleState {
             }),
             requests: sender,
             gone,
+            output_forwarded,
             ending_since: Mutex::new(None),
             ready_at: OnceLock::new(),
             end_requested_at: OnceLock::new(),
@@ -122,9 +126,14 @@ impl LifecycleState {
         status.accepts_stop_when_down = !is_stopped && peer_down == Some(PeerDown::Continue);
     }
 
-    /// Announces that the process is gone. The control task calls this as its last step.
+    /// Announces that the process is gone. Only the control task calls this.
     pub(crate) fn publish_gone(&self) {
         self.gone.send_replace(true);
+    }
+
+    /// Ends [`Self::wait_for_forwarded_output`]. The control task calls this as its last step.
+    pub(crate) fn publish_output_forwarded(&self) {
+        self.output_forwarded.send_replace(true);
     }
 
     /// Drops all pending requests and rejects future ones, so that their requesters stop waiting.
@@ -195,6 +204,23 @@ impl LifecycleState {
         self.ending
             .get()
             .map_or(Reason::ConnectionClosed, |ending| ending.reason().clone())
+    }
+
+    /// If the peer is down, waits until its output is in the captured output of its plain test.
+    ///
+    /// A public method that waits for the end of a process calls this before it returns. The test may
+    /// return next, and libtest ignores later lines. This is no part of [`Self::wait_gone`], so that
+    /// slow output cannot delay the detection of a crash.
+    pub(crate) async fn wait_for_forwarded_output(&self) {
+        let is_forwarded = *self.output_forwarded.borrow();
+        if is_forwarded || !self.is_down() {
+            return;
+        }
+
+        // Wait on the I/O thread, because the caller may be a thread-local destructor, in which
+        // waiting with tokio panics.
+        let mut forwarded = self.output_forwarded.subscribe();
+        io_thread::run(async move { io_thread::wait_until_set(&mut forwarded).await }).await;
     }
 
     /// Records that the calling thread now ends the process with the method `operation`.

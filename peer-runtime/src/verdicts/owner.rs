@@ -3,6 +3,8 @@
 //!
 //! Peers and nodes do not depend on scopes. They reach their owner only through these traits.
 
+use std::pin::Pin;
+
 use peer_base::diag::node_id::NodeId;
 use peer_base::diag::reason::Reason;
 use peer_node::api::barrier::BarrierGate;
@@ -66,6 +68,13 @@ pub trait PeerOwner: PeerEventSink + BarrierGate {
     fn deliver(&self, message: MailboxMessage) -> Result<(), DeliveryProblem>;
 
     fn has_ended(&self) -> bool;
+
+    /// Waits until the output of the peer `name`, which is gone, is in the captured output of a plain
+    /// test. Any other owner has nothing to wait for.
+    fn forward_last_output<'a>(
+        &'a self,
+        name: &'a str,
+    ) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
     /// Whether a drop of the caller, or a call behind one, has not been sent to its node yet.
     fn has_unsent_drops(&self) -> bool;

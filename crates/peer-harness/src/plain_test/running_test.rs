@@ -113,6 +113,9 @@ impl PlainTest {
 
         let groups = Vec::new();
         let scope = Scope::for_test(name, output_sink, Arc::new(listener), groups);
+        if let Some(forwarder) = &forwarder {
+            scope.set_output_flush(forwarder.flush_callback());
+        }
         scope.records().set_test_started_at(started_at);
         listener_state.lock().scope = Some(scope.clone());
         exit_handler::register_plain_test(&scope);

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use peer_base::util::threads;
 use peer_runtime::facade::scope::LiveOutputSink;
+use tokio::sync::oneshot;
 
 use super::notes;
 use super::plain_test::print_captured;
@@ -18,8 +19,9 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 enum ForwarderMessage {
     Line(String),
-    /// Dropping the sender tells the test that the earlier lines are printed.
-    Flush(mpsc::Sender<()>),
+    /// Holds the sender of a channel. Dropping it tells the receiver that the earlier lines are
+    /// printed.
+    Flush(Box<dyn Send>),
     End,
 }
 
@@ -45,10 +47,25 @@ impl OutputForwarder {
         })
     }
 
+    /// Returns a function that begins a flush. Its channel closes once the lines so far are printed.
+    pub(crate) fn flush_callback(
+        &self,
+    ) -> impl Fn() -> oneshot::Receiver<()> + Send + Sync + use<> {
+        let sender = self.sender.clone();
+        move || {
+            let (flushed_sender, flushed_receiver) = oneshot::channel::<()>();
+            // After the end of the test, the send fails, which also closes the channel.
+            let _ = sender.send(ForwarderMessage::Flush(Box::new(flushed_sender)));
+            flushed_receiver
+        }
+    }
+
     /// Waits until the lines so far are printed, for at most `FLUSH_TIMEOUT`.
     pub(crate) fn flush(&self) {
-        let (flushed_sender, flushed_receiver) = mpsc::channel();
-        let sent = self.sender.send(ForwarderMessage::Flush(flushed_sender));
+        let (flushed_sender, flushed_receiver) = mpsc::channel::<()>();
+        let sent = self
+            .sender
+            .send(ForwarderMessage::Flush(Box::new(flushed_sender)));
         if sent.is_ok() {
             let _ = flushed_receiver.recv_timeout(FLUSH_TIMEOUT);
         }

@@ -11,6 +11,7 @@ use peer_report::facts::labels::Labels;
 use peer_report::facts::line::Line;
 use peer_report::facts::timeline::BandSpan;
 use peer_report::fair_log;
+use tokio::sync::oneshot;
 
 use super::Scope;
 use crate::control::peer::Peer;
@@ -148,6 +149,15 @@ impl Scope {
     /// Stops or resumes the live display of the peers' output. The output is kept in either case.
     pub fn set_muted(&self, is_muted: bool) {
         self.0.transcript.set_muted(is_muted);
+    }
+
+    /// Makes the end of each peer wait until its live output has been printed. `flush` must not
+    /// block, and returns a channel that closes once the lines so far are printed.
+    pub fn set_output_flush(
+        &self,
+        flush: impl Fn() -> oneshot::Receiver<()> + Send + Sync + 'static,
+    ) {
+        self.0.plain_test.set_output_flush(Box::new(flush));
     }
 
     /// Prints the result of a search for crash points. It also becomes a comment, which JSON and

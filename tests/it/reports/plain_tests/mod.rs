@@ -5,6 +5,8 @@ mod fatal_panics;
 mod forms;
 #[cfg(unix)] // Needs stacks.
 mod hangs;
+#[cfg(unix)] // Needs a shell.
+mod last_lines;
 #[cfg(unix)] // Needs /proc.
 mod late_exits;
 mod thread_panics;
