@@ -167,7 +167,6 @@ pub fn decode_and_compare<T: Serialize + DeserializeOwned>(
         (WrittenAs::SameType, Ok(arrived)) if reading.encodes_to(&arrived) => {
             explain_difference(bytes, &arrived, &reading.sightings)
         }
-        (WrittenAs::SameType, Ok(_)) => None,
         _ => reading.sightings.change(bytes),
     };
     Ok(reading.with_change(change))

@@ -158,8 +158,9 @@ impl Peer {
     /// These changes are not noticed:
     /// - A field that is never sent gets its default. That applies to `skip`, to
     ///   `skip_serializing`, and to a field that the other build does not have.
-    /// - The type writes two variants of an untagged enum alike, or writes something else each
-    ///   time, such as the age of an `Instant`.
+    /// - The type writes two variants of an untagged enum alike.
+    /// - If a type writes something else each time, such as the age of an `Instant`, a call cannot
+    ///   compare the value, and notices only as much as in the three cases above.
     /// - The type's own code changes the value, as with `deserialize_with`. A call notices that only
     ///   if it compares the value for another reason: some part of it is flattened, tagged,
     ///   untagged or a `serde_json::Value`, or has a name that its type does not read.

@@ -475,6 +475,27 @@ fn a_type_may_change_its_value_on_purpose() {
 }
 
 #[peer_test]
+fn a_varying_field_does_not_hide_a_dropped_one() {
+    static CLOCK: AtomicU8 = AtomicU8::new(0);
+    fn now<S: Serializer>(_: &u8, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_u8(CLOCK.fetch_add(1, Ordering::Relaxed))
+    }
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename_all(serialize = "camelCase"))]
+    struct Status {
+        leader_id: Option<u8>,
+        #[serde(serialize_with = "now")]
+        uptime: u8,
+    }
+
+    let sent = Status {
+        leader_id: Some(3),
+        uptime: 0,
+    };
+    assert_eq!(in_call(&sent), misspelled("leaderId", "leader_id"));
+}
+
+#[peer_test]
 fn an_empty_first_field_of_a_variant_is_no_tag() {
     #[derive(Serialize)]
     enum Written {
