@@ -114,6 +114,15 @@ impl<'de> DeserializeSeed<'de> for Translator<'_> {
     }
 }
 
+/// Defines the methods of the visitor that write a scalar as it is.
+macro_rules! write_scalars {
+    ($($method:ident($scalar:ty),)*) => {$(
+        fn $method<E: de::Error>(self, value: $scalar) -> Result<(), E> {
+            self.write(value)
+        }
+    )*};
+}
+
 impl<'de> Visitor<'de> for Translator<'_> {
     type Value = ();
 
@@ -125,24 +134,20 @@ impl<'de> Visitor<'de> for Translator<'_> {
         self.write(())
     }
 
-    fn visit_bool<E: de::Error>(self, value: bool) -> Result<(), E> {
-        self.write(value)
-    }
-
-    fn visit_u64<E: de::Error>(self, value: u64) -> Result<(), E> {
-        self.write(value)
-    }
-
-    fn visit_i64<E: de::Error>(self, value: i64) -> Result<(), E> {
-        self.write(value)
-    }
-
-    fn visit_f64<E: de::Error>(self, value: f64) -> Result<(), E> {
-        self.write(value)
-    }
-
-    fn visit_str<E: de::Error>(self, text: &str) -> Result<(), E> {
-        self.write(text)
+    // Each number keeps its width, because a type such as `serde_value::Value` stores that.
+    write_scalars! {
+        visit_bool(bool),
+        visit_u8(u8),
+        visit_u16(u16),
+        visit_u32(u32),
+        visit_u64(u64),
+        visit_i8(i8),
+        visit_i16(i16),
+        visit_i32(i32),
+        visit_i64(i64),
+        visit_f32(f32),
+        visit_f64(f64),
+        visit_str(&str),
     }
 
     fn visit_bytes<E: de::Error>(self, bytes: &[u8]) -> Result<(), E> {
@@ -165,5 +170,35 @@ impl<'de> Visitor<'de> for Translator<'_> {
             }
             Ok(has_entry)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_translated_number_keeps_its_width() {
+        let numbers = (1_u8, 300_u16, 70_000_u32, -1_i8, -300_i16, 0.1_f32, 0.1_f64);
+        let message_pack = rmp_serde::to_vec(&numbers).unwrap();
+        let translated = translate(&message_pack).unwrap();
+
+        let tokens: Vec<_> = Outline::of(&translated)
+            .parts()
+            .iter()
+            .filter_map(|part| part.value?.token())
+            .collect();
+        let unsigned = |value, tag| ValueToken::Unsigned { value, tag };
+        let signed = |value, tag| ValueToken::Signed { value, tag };
+        let expected = [
+            unsigned(1, tag::U8),
+            unsigned(300, tag::U16),
+            unsigned(70_000, tag::U32),
+            signed(-1, tag::I8),
+            signed(-300, tag::I16),
+            ValueToken::F32(0.1),
+            ValueToken::F64(0.1),
+        ];
+        assert_eq!(tokens, expected);
     }
 }
