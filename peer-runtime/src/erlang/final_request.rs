@@ -35,7 +35,7 @@ pub(super) async fn build(
         // The function may have added a password.
         secrets::add_from_arguments(&request.args);
         launch::check_processed_args(&request.args, options)?;
-        let flags = start_flags.flags(&request.args);
+        let flags = start_flags.required_flags(&request.args);
         restore_flags(&mut request.args, &flags).map_err(Error::bad_option)?;
     } else if let Some(ssh) = ssh {
         // Quote the arguments of `erl`, which follow those of `exec`, because `ssh` joins them into

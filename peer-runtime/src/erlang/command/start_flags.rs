@@ -13,6 +13,9 @@ use crate::process::client::SpawnRequest;
 /// which can override them.
 pub(crate) const ANCHOR_ARGS: [&str; 2] = ["-user", "peer"];
 
+/// The parameter of `kernel` that chooses the address on which a node listens.
+const INTERFACE_PARAMETER: &str = "inet_dist_use_interface";
+
 /// The paths and settings that the origin has prepared for one start of an Erlang node.
 #[derive(Debug, Default)]
 pub(crate) struct StartFlags {
@@ -84,18 +87,29 @@ pub(crate) fn interface_config(ip: Ipv4Addr) -> String {
 impl StartFlags {
     /// Builds the spawn request for this start. `base` is the request built from the options alone.
     pub(crate) fn spawn_request(&self, base: &SpawnRequest) -> SpawnRequest {
+        let has_interface = base.args.iter().any(|arg| arg == INTERFACE_PARAMETER);
         SpawnRequest {
             program: self.erl.as_ref().unwrap_or(&base.program).clone(),
-            args: insert_after_anchor(&base.args, self.flags(&base.args)),
+            args: insert_after_anchor(&base.args, self.flags(has_interface)),
             env: self.env_changes(&base.env),
             ..base.clone()
         }
     }
 
-    /// Returns the arguments that this start adds to `base_args`.
-    pub(crate) fn flags(&self, base_args: &[OsString]) -> Vec<OsString> {
+    /// Returns the flags that `processed_args`, the result of `post_process_args`, must have.
+    pub(crate) fn required_flags(&self, processed_args: &[OsString]) -> Vec<OsString> {
+        // The function may have joined or quoted the flag that chooses an interface.
+        let has_interface = processed_args
+            .iter()
+            .any(|arg| arg.to_string_lossy().contains(INTERFACE_PARAMETER));
+        self.flags(has_interface)
+    }
+
+    /// Returns the arguments that this start adds. `has_interface` says whether the other arguments
+    /// choose an interface.
+    fn flags(&self, has_interface: bool) -> Vec<OsString> {
         let mut args = Vec::new();
-        self.add_distribution_flags(&mut args, base_args);
+        self.add_distribution_flags(&mut args, has_interface);
         self.add_release_flags(&mut args);
         for directory in &self.elixir_libraries {
             args.extend(["-pa".into(), directory.into()]);
@@ -104,7 +118,7 @@ impl StartFlags {
         args
     }
 
-    fn add_distribution_flags(&self, args: &mut Vec<OsString>, base_args: &[OsString]) {
+    fn add_distribution_flags(&self, args: &mut Vec<OsString>, has_interface: bool) {
         // `erl` is started with `HOME` set to the directory of the cookie file. Restore the user's
         // `HOME` with `-env`, which takes effect only after `erl` has read the cookie.
         if let Some(cluster) = &self.cluster
@@ -114,9 +128,8 @@ impl StartFlags {
         }
 
         if let Some(name) = &self.name {
-            let has_interface = base_args.iter().any(|arg| arg == "inet_dist_use_interface");
             if name.needs_loopback_flag && !has_interface {
-                args.extend(["-kernel", "inet_dist_use_interface", "loopback"].map(OsString::from));
+                args.extend(["-kernel", INTERFACE_PARAMETER, "loopback"].map(OsString::from));
             }
             let name_flag = if name.is_long { "-name" } else { "-sname" };
             args.extend([name_flag, &name.text].map(OsString::from));
@@ -347,6 +360,19 @@ mod tests {
         assert_eq!(
             line(&start, &user_args),
             "-user peer -name n@127.0.0.1 -kernel inet_dist_use_interface any"
+        );
+
+        let required = |command: &str| {
+            let flags = start.required_flags(&[OsString::from(command)]);
+            flags.join(OsStr::new(" "))
+        };
+        assert_eq!(
+            required("erl '-kernel' 'inet_dist_use_interface' 'any'"),
+            "-name n@127.0.0.1"
+        );
+        assert_eq!(
+            required("erl -user peer"),
+            "-kernel inet_dist_use_interface loopback -name n@127.0.0.1"
         );
     }
 }
