@@ -171,7 +171,7 @@ impl Peer {
     /// - In those cases, a struct that has a `flatten` field is checked only for one mistake, and
     ///   only in values up to 32 KiB: one of its own fields, with a name in snake case or camel
     ///   case, is missing, and another spelling of that name was sent. That is a warning even if a
-    ///   flattened map takes the field.
+    ///   flattened map, struct or enum takes that spelling.
     /// - Erlang terms are not checked, whether they are arguments, results or messages.
     /// - The MessagePack of [older releases](Self::apply) is checked only up to 32 KiB, and not at
     ///   all in the arguments from an older origin.

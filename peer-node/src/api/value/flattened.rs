@@ -4,6 +4,9 @@
 //! the reader does not see it ignore them. But serde's derive generates an enum for its keys, with
 //! one variant for each of its own fields and one for all other names. Parsing a name as that enum
 //! tells whether the struct declares the field, and runs none of the user's code.
+//!
+//! The name of that enum, `__Field`, is private to serde. If it changes, this module finds nothing,
+//! and each value is still decoded as before. `ARCHITECTURE.md` says why there is no public way.
 
 use std::any::type_name;
 use std::mem;
@@ -74,5 +77,27 @@ fn is_declared<'de, K: Deserialize<'de>>(name: &str) -> bool {
     match (key, unknown) {
         (Ok(key), Ok(unknown)) => mem::discriminant(&key) != mem::discriminant(&unknown),
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_type_with_another_name_is_not_examined() {
+        #[derive(Deserialize)]
+        #[serde(field_identifier, rename_all = "snake_case")]
+        enum Key {
+            LeaderId,
+            Other(String),
+        }
+
+        // It behaves like the enum that serde generates.
+        let unknown = Key::deserialize(StrDeserializer::<ValueError>::new("term"));
+        assert!(matches!(unknown, Ok(Key::Other(name)) if name == "term"));
+        assert!(is_declared::<Key>("leader_id"));
+
+        assert!(FlatteningStruct::with_keys::<Key>(0).is_none());
     }
 }
