@@ -158,8 +158,9 @@ impl Peer {
     /// These changes are not noticed:
     /// - A field that is never sent gets its default. That applies to `skip`, to
     ///   `skip_serializing`, and to a field that the other build does not have.
-    /// - The type writes two variants of an untagged enum alike, or writes something else each
-    ///   time, such as the age of an `Instant`.
+    /// - The type writes two variants of an untagged enum alike.
+    /// - If a type writes something else each time, such as the age of an `Instant`, a call cannot
+    ///   compare the value, and notices only as much as in the three cases above.
     /// - The type's own code changes the value, as with `deserialize_with`. A call notices that only
     ///   if it compares the value for another reason: some part of it is flattened, tagged,
     ///   untagged or a `serde_json::Value`, or has a name that its type does not read.
@@ -170,7 +171,7 @@ impl Peer {
     /// - In those cases, a struct that has a `flatten` field is checked only for one mistake, and
     ///   only in values up to 32 KiB: one of its own fields, with a name in snake case or camel
     ///   case, is missing, and another spelling of that name was sent. That is a warning even if a
-    ///   flattened map takes the field.
+    ///   flattened map, struct or enum takes that spelling.
     /// - Erlang terms are not checked, whether they are arguments, results or messages.
     /// - The MessagePack of [older releases](Self::apply) is checked only up to 32 KiB, and not at
     ///   all in the arguments from an older origin.
