@@ -101,13 +101,15 @@ pub fn redis() -> Redis {
 ///
 /// ## If no database is free
 /// A test waits for up to ten minutes if another test holds a database, or if an empty one has
-/// clients. It says so at once, and again after 10 s. Nextest shows only the later notes while the
-/// test runs. If no database can become free, the test fails at once. The error says why each
+/// clients. That wait counts against the test's own time limit. The test says that it waits at once,
+/// and again after 10 s. Nextest shows only the later notes while the test runs.
+///
+/// If no database can become free, the test fails at once. The error says why each
 /// database is unavailable, and has the command that frees one. It never offers a database whose
 /// test still holds the lock file. While the server is at its `maxmemory`, no database is free.
 ///
 /// Tests that each hold one database and ask for a second one can take all databases, and then wait
-/// for each other for those ten minutes. Give the server enough `databases` for all of them.
+/// for each other until a time limit ends them. Give the server enough `databases` for all of them.
 ///
 /// ## Permissions
 /// The user of the URL needs the channels `peer:lease:*`, and the commands `PING`, `SELECT`,

@@ -198,7 +198,8 @@ const DEFAULT_RECOVERY: Duration = Duration::from_secs(30);
 /// anomaly differ. Each finding is shrunk for 10 min, or as long as `PEER_SHRINK` says; only the
 /// time of its own runs counts. Meanwhile the rounds go on: all shrinking together gets a third of
 /// the time, and half of the node slots or those of one run. No round begins after the campaign's
-/// time. The shrinker then gets all slots, and may exceed that time by half, and by 10 min at most.
+/// time. The shrinker then gets all slots, and may begin runs for half that time again, but for
+/// 10 min at most.
 ///
 /// If a run of the shrinker fails with a new cause, that is a finding too. A failure of the test's
 /// own code counts only if the test passes without faults.

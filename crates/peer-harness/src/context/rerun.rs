@@ -35,11 +35,14 @@ use crate::declare::Test;
 /// variables that are set. The URLs of existing databases are left out, because a report masks their
 /// passwords. `PEER_PLACEMENT_ARGS` is left out, because it may hold secrets that a report does not
 /// know and cannot mask, as in `-e API_TOKEN=abc123`.
-const REPEATED_VARIABLES: [&str; 8] = [
+const REPEATED_VARIABLES: [&str; 11] = [
     "PEER_CRASH_STATE",
     "PEER_NEMESIS",
     "PEER_PLACEMENT",
+    "PEER_IP",
+    "PEER_NET_FILTER",
     "PEER_TIMETRAP_FACTOR",
+    "PEER_PLAIN_TIMETRAP",
     "PEER_FAIL_ON_SKIP",
     "PEER_STRICT",
     "PEER_POSTGRES_BIN",

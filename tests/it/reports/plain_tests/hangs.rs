@@ -101,6 +101,7 @@ fn a_time_limit_interrupts_the_other_tests_and_leaves_no_peer() {
     let ran = run(&mut tests).failed();
     lifeline.held().ended();
     ran.says(&["PEER_PLAIN_TIMETRAP", names[0], names[1]]);
+    ran.says(&["rerun: PEER_PLAIN_TIMETRAP=10s "]);
     assert!(!ran.text().contains("process::exit"), "{}", ran.text());
     bundles::<2>(&folder);
 }
