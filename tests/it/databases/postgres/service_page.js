@@ -3,7 +3,7 @@
 const service = () => ({
   lanes: all("svg [role=button]:not(.mark, .error, .warning)").map(label => label.firstChild.textContent),
   warnings: texts("#lines .warning span:last-child"),
-  rows: all("#files > table tr, #files > details").length,
+  rows: all("#node-files > table tr, #node-files > details").length,
 });
 
 Object.assign(globalThis, { service });
