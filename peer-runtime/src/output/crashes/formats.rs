@@ -226,12 +226,13 @@ pub(super) const CRASH_FORMATS: &[CrashFormat] = &[
         },
     },
     // A syntax error in the main script has no traceback, and its location names no function.
+    // `py_compile` prints the same text and goes on, so this announces no end.
     CrashFormat {
         markers: &["  File \""],
         parse: |line| {
             let (_file, number) = line.after.split_once("\", line ")?;
             (line.before.is_empty() && is_number(number)).then(|| ReportStart {
-                report: PrintedCrashReport::new(Exception, MayEnd, ""),
+                report: PrintedCrashReport::new(Exception, Survives, ""),
                 continuation: CrashContinuation::SyntaxError,
             })
         },

@@ -354,14 +354,15 @@ const SYNTAX_ERROR: &str =
     "  File \"kv.py\", line 1\n    x = (\n        ^\nSyntaxError: '(' was never closed\n";
 
 #[test]
-fn a_syntax_error_in_the_main_script_is_a_crash() {
+fn a_syntax_error_in_the_main_script_is_reported_but_announces_no_end() {
     let without_underline =
         "  File \"kv.py\", line 2\n    x\nIndentationError: unexpected indent\n";
     for text in [SYNTAX_ERROR, without_underline] {
         let reports = read(text);
         assert_eq!(reports.len(), 1, "{text}");
         assert_eq!(reports[0].message, text.lines().last().unwrap());
-        assert!(!reports[0].is_caught && reports[0].explains_exit(&Reason::Exited(1)));
+        assert!(!reports[0].is_caught);
+        assert_eq!(reports[0].fatality, Survives);
     }
 }
 
