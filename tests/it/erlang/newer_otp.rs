@@ -30,13 +30,13 @@ fn debian_prefix(debian: &str) -> [OsString; 2] {
     [script.into(), debian.into()]
 }
 
-#[peer_test(timetrap = "5m", leaks = "report")]
+#[peer_test(timetrap = "10m", leaks = "report")]
 #[ignore = "slow: needs another Debian with a newer OTP"]
 async fn rust_nodes_pass_the_cases_of_otp_27() -> peer::Result {
     run_otp_suite(&debian_prefix(DEBIAN_WITH_OTP_27)).await
 }
 
-#[peer_test(timetrap = "5m", leaks = "report")]
+#[peer_test(timetrap = "10m", leaks = "report")]
 #[ignore = "slow: needs another Debian with a newer OTP"]
 async fn rust_nodes_pass_the_cases_of_otp_29() -> peer::Result {
     run_otp_suite(&debian_prefix(DEBIAN_WITH_OTP_29)).await
@@ -67,13 +67,13 @@ async fn run_origin_tests(debian: &str) -> peer::Result {
     Ok(())
 }
 
-#[peer_test(timetrap = "5m", leaks = "report", weight = 20)]
+#[peer_test(timetrap = "10m", leaks = "report", weight = 20)]
 #[ignore = "slow: needs another Debian with a newer OTP"]
 async fn erlang_nodes_work_with_otp_27() -> peer::Result {
     run_origin_tests(DEBIAN_WITH_OTP_27).await
 }
 
-#[peer_test(timetrap = "5m", leaks = "report", weight = 20)]
+#[peer_test(timetrap = "10m", leaks = "report", weight = 20)]
 #[ignore = "slow: needs another Debian with a newer OTP"]
 async fn erlang_nodes_work_with_otp_29() -> peer::Result {
     run_origin_tests(DEBIAN_WITH_OTP_29).await

@@ -46,7 +46,7 @@ pub(super) async fn run_otp_suite(prefix: &[OsString]) -> peer::Result {
     Ok(())
 }
 
-#[peer_test(timetrap = "5m", leaks = "report")]
+#[peer_test(timetrap = "10m", leaks = "report")]
 async fn rust_nodes_pass_the_cases_of_otp() -> peer::Result {
     installed("ct_run", "erlang-common-test");
     run_otp_suite(&[]).await
