@@ -11,6 +11,11 @@ use crate::{DEADLINE, SECOND, assert_reports, cached, installed};
 const STREAM: &str = "events";
 const ALWAYS: &str = "sync_interval: always";
 
+/// This version starts the goroutine that sends Raft messages before it stores the account for
+/// them (`setSystemAccount`). If the goroutine runs first, as it often does on a busy machine, the
+/// server sends none until it restarts. With one thread for Go code, the goroutine has to wait.
+const ONE_THREAD: [(&str, &str); 1] = [("GOMAXPROCS", "1")];
+
 fn server(node: &peer::Member, setting: &str) -> peer::Result<(std::path::PathBuf, [String; 2])> {
     let routes: Vec<_> = node
         .all()
@@ -29,14 +34,7 @@ fn server(node: &peer::Member, setting: &str) -> peer::Result<(std::path::PathBu
 
 /// Appends through all nodes before and after one fault, and then reads each replica.
 async fn run(nodes: &Nodes, fault: Fault) -> peer::Result<History<Log<u64>>> {
-    // In a few starts, one server sends no Raft replies until it restarts, and the stream cannot be
-    // placed.
-    while let Err(error) = eventually(10 * SECOND, || client::create(&nodes[0], STREAM)).await {
-        peer::comment(format!("restarting the cluster: {error}"));
-        for node in nodes {
-            node.restart().await?;
-        }
-    }
+    eventually(DEADLINE, || client::create(&nodes[0], STREAM)).await?;
     for node in nodes {
         eventually(DEADLINE, || client::read(node, STREAM)).await?;
         node.disk().sync().await?; // Otherwise a power loss removes the whole stream.
@@ -68,14 +66,16 @@ async fn run(nodes: &Nodes, fault: Fault) -> peer::Result<History<Log<u64>>> {
     Ok(history)
 }
 
-#[peer_test(nodes = 3, network, disks, program = |node| server(node, "")?, timetrap = "5m")]
+#[peer_test(nodes = 3, network, disks, program = |node| server(node, "")?,
+    env = ONE_THREAD, timetrap = "5m")]
 async fn a_power_loss_loses_acknowledged_writes(nodes: Nodes) -> peer::Result {
     let history = run(&nodes, Fault::power_off().of_all()).await?;
     assert_reports(&history, "lost");
     Ok(())
 }
 
-#[peer_test(nodes = 3, network, disks, program = |node| server(node, ALWAYS)?, timetrap = "5m")]
+#[peer_test(nodes = 3, network, disks, program = |node| server(node, ALWAYS)?,
+    env = ONE_THREAD, timetrap = "5m")]
 async fn synced_writes_survive_a_power_loss(nodes: Nodes) -> peer::Result {
     run(&nodes, Fault::power_off().of_all())
         .await?
@@ -84,14 +84,16 @@ async fn synced_writes_survive_a_power_loss(nodes: Nodes) -> peer::Result {
 }
 
 /// The flip hits the oldest file of the stream. A server recovers from a flip in the newest file.
-#[peer_test(nodes = 3, network, disks, program = |node| server(node, ALWAYS)?, timetrap = "5m")]
+#[peer_test(nodes = 3, network, disks, program = |node| server(node, ALWAYS)?,
+    env = ONE_THREAD, timetrap = "5m")]
 async fn replicas_diverge_after_a_bit_flip(nodes: Nodes) -> peer::Result {
     let history = run(&nodes, Fault::flip_bit("**/streams/events/msgs/1.blk")).await?;
     assert_reports(&history, "the replicas of clients");
     Ok(())
 }
 
-#[peer_test(nodes = 3, network, disks, program = |node| server(node, ALWAYS)?, timetrap = "5m")]
+#[peer_test(nodes = 3, network, disks, program = |node| server(node, ALWAYS)?,
+    env = ONE_THREAD, timetrap = "5m")]
 async fn replicas_agree_after_a_kill(nodes: Nodes) -> peer::Result {
     run(&nodes, Fault::kill()).await?.check().await
 }
