@@ -13,7 +13,8 @@ const ALWAYS: &str = "sync_interval: always";
 
 /// This version starts the goroutine that sends Raft messages before it stores the account for
 /// them (`setSystemAccount`). If the goroutine runs first, as it often does on a busy machine, the
-/// server sends none until it restarts. With one thread for Go code, the goroutine has to wait.
+/// server sends none until it restarts. With one thread for Go code, the goroutine runs first only
+/// if Go preempts the start at that point, which is rare.
 const ONE_THREAD: [(&str, &str); 1] = [("GOMAXPROCS", "1")];
 
 fn server(node: &peer::Member, setting: &str) -> peer::Result<(std::path::PathBuf, [String; 2])> {
