@@ -108,7 +108,7 @@ fn an_interrupt_does_not_wait_for_abandoned_threads() {
     let (ran, _) = run.finish();
     let test = "interrupted::given_up_before_it::blocks_its_thread_too";
     let result = assert_verdict(&ran, test, "timed_out");
-    assert_has_line(string(&result["cause"]), &["300ms"]);
+    assert_has_line(string(&result["cause"]), &["3s"]);
     assert_eq!(result["abandoned"], true, "{}", ran.text());
     // A run that waits for a thread gives up after 10 s, and says so.
     assert!(!mentions(&ran.text(), "10s"), "{}", ran.text());
