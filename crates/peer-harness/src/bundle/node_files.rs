@@ -18,6 +18,7 @@
 mod budget;
 mod candidates;
 mod logs;
+mod order;
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::fs::{self, File};
@@ -37,17 +38,16 @@ use peer_runtime::facade::os::file::canonical_path;
 use peer_runtime::facade::os::file::{FileId, FileStatus, open_nonblocking};
 use peer_runtime::facade::peers::FileSearchInfo;
 
-use self::budget::{copy_budget, record_copied_bytes};
+use self::budget::{MAX_FILE_BYTES, copy_budget, log_limit, record_copied_bytes};
 use self::candidates::{
     FileToCopy, changed_directories, encode_file_name, files_written_by, node_bundle_path,
 };
+use self::order::{MAX_COPIED_FILES, sort_for_copying, take_excess_files};
 use super::{core_files, file_contents, run_directory};
 
 /// How long a failed attempt may copy files into its bundle.
 const COPY_TIMEOUT: Duration = Duration::from_secs(if CREATES_FILES_SLOWLY { 30 } else { 2 });
 
-/// The maximum number of bytes that an attempt copies from one file.
-const MAX_FILE_BYTES: u64 = 16 << 20;
 /// Names of files and directories that usually hold credentials. The list includes the
 /// configuration files of an Erlang release, because they can contain the values of a CI job's
 /// environment variables.
@@ -65,8 +65,7 @@ const SECRET_FILE_NAMES: [&str; 12] = [
     "peer_vm.args",
     "sys.config",
 ];
-/// The maximum number of files to copy, and the maximum number of directory entries to list.
-const MAX_COPIED_FILES: usize = 1_000;
+/// The maximum number of directory entries to list.
 const MAX_LISTED_ENTRIES: usize = 10_000;
 /// The size in the entry of a directory, or of a file whose size was not read.
 const UNKNOWN_SIZE: u64 = 0;
@@ -347,8 +346,7 @@ impl StagedNodeFiles {
         }
     }
 
-    /// Copies logs first and binary files last, and small files before large ones. Returns the
-    /// source paths of the binary files.
+    /// Copies the files, the most useful ones first. Returns the source paths of the binary files.
     fn copy_all(&mut self, mut found: Vec<FileToCopy>) -> HashSet<PathBuf> {
         if found.is_empty() {
             return HashSet::new();
@@ -365,12 +363,7 @@ impl StagedNodeFiles {
             .filter(|file| file_contents::is_binary(&file.read_path))
             .map(|file| file.source.clone())
             .collect();
-        let is_binary = |file: &FileToCopy| binary_files.contains(&file.source);
-        found.sort_by_cached_key(|file| (is_binary(file), !is_log(&file.source), file.size()));
-        let log_count = found
-            .iter()
-            .filter(|file| is_log(&file.source) && !is_binary(file))
-            .count();
+        let log_count = sort_for_copying(&mut found, &binary_files);
 
         // If the run directory cannot be created, there will be no bundle. The report shows that
         // error.
@@ -386,6 +379,8 @@ impl StagedNodeFiles {
     /// `budget`. Returns how many bytes of it were used.
     fn copy_within_budget(&mut self, files: Vec<FileToCopy>, log_count: usize, budget: u64) -> u64 {
         let deadline = Deadline::after(COPY_TIMEOUT);
+        let log_sizes = files[..log_count].iter().map(FileToCopy::size).collect();
+        let log_limit = log_limit(log_sizes, budget);
         let mut copied_bytes = 0;
 
         for (index, file) in files.into_iter().enumerate() {
@@ -400,9 +395,11 @@ impl StagedNodeFiles {
                 continue;
             }
 
-            // Each remaining log gets one share, and all other files together get one more.
-            let shares = log_count.saturating_sub(index) as u64 + 1;
-            let limit = MAX_FILE_BYTES.min((budget - copied_bytes) / shares);
+            let limit = if index < log_count {
+                log_limit
+            } else {
+                MAX_FILE_BYTES.min(budget - copied_bytes)
+            };
             match self.copy_one(&file, limit) {
                 Ok(note) => {
                     copied_bytes += bytes.min(limit);
@@ -571,33 +568,6 @@ fn choose_part(head: &[u8], size: u64, limit: u64) -> io::Result<FilePart> {
             note: Some(format!("only the last {limit} bytes")),
         })
     }
-}
-
-/// Reduces `found` to at most [`MAX_COPIED_FILES`] files, and returns the removed files. Files
-/// whose names differ only in their digits, such as `1.wal` and `2.wal`, form a series. The oldest
-/// files of the longest series are removed first.
-fn take_excess_files(found: &mut Vec<FileToCopy>) -> Vec<FileToCopy> {
-    sort::by_key(found, |file| std::cmp::Reverse(file.modified()));
-
-    // The files are now ordered from new to old, so the newest of each series gets position 1.
-    let mut last_positions = HashMap::new();
-    let mut keyed_files = Vec::new();
-    for file in found.drain(..) {
-        let (folder, name) = file.bundle_path.rsplit_once('/').unwrap_or_default();
-        let series = (folder.to_owned(), name.replace(char::is_numeric, ""));
-        let position = last_positions.entry(series).or_insert(0);
-        *position += 1;
-
-        // Among files with the same position, logs come first.
-        let sort_key = (*position, !is_log(&file.source));
-        keyed_files.push((sort_key, file));
-    }
-
-    // This order takes one file of each series in turn, so the end of the list has only the old
-    // files of long series.
-    sort::by_key(&mut keyed_files, |(sort_key, _)| *sort_key);
-    found.extend(keyed_files.into_iter().map(|(_, file)| file));
-    found.split_off(MAX_COPIED_FILES.min(found.len()))
 }
 
 fn has_secret_name(path: &Path) -> bool {

@@ -4,10 +4,13 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
+use peer_base::util::sort;
 use peer_runtime::facade::os::file::free_bytes;
 
 use crate::bundle::run_directory::COPIED_BYTES_FILE;
 
+/// The maximum number of bytes that an attempt copies from one file.
+pub(super) const MAX_FILE_BYTES: u64 = 16 << 20;
 /// The maximum number of bytes that an attempt copies from all files together.
 const MAX_BUNDLE_BYTES: u64 = 64 << 20;
 /// Once a run has copied this many bytes into bundles, each further bundle is limited to
@@ -28,6 +31,24 @@ pub(super) fn copy_budget(run: &Path) -> u64 {
 
     let free = free_bytes(run).unwrap_or(u64::MAX);
     budget.min(free.saturating_sub(RESERVED_DISK_BYTES))
+}
+
+/// How many bytes an attempt may copy from each of the logs with these `sizes`. Each log gets one
+/// share of the `budget`, and all other files together get one more. What a small log does not need
+/// is shared again.
+pub(super) fn log_limit(mut sizes: Vec<u64>, budget: u64) -> u64 {
+    sort::by_key(&mut sizes, |size| *size);
+
+    let mut remaining = budget;
+    let mut shares = sizes.len() as u64 + 1;
+    for size in sizes {
+        if size > remaining / shares {
+            break;
+        }
+        remaining -= size;
+        shares -= 1;
+    }
+    MAX_FILE_BYTES.min(remaining / shares)
 }
 
 pub(super) fn record_copied_bytes(run: &Path, bytes: u64) -> io::Result<()> {
@@ -52,6 +73,13 @@ mod tests {
         .unwrap();
         assert_eq!(copy_budget(&run), MIN_BUDGET_BYTES);
         fs::remove_dir_all(run).unwrap();
+    }
+
+    #[test]
+    fn large_logs_share_what_small_ones_leave() {
+        assert_eq!(log_limit(vec![900, 10, 800, 90], 1000), 300);
+        assert_eq!(log_limit(vec![5], 0), 0);
+        assert_eq!(log_limit(vec![0, 1 << 30], 1 << 30), MAX_FILE_BYTES);
     }
 
     #[test]
