@@ -5,8 +5,8 @@ use std::process::Stdio;
 
 use peer::prelude::*;
 use support::{
-    CONNECTIONS, KILLED_FROM_OUTSIDE, Lifeline, gone, last_words, run, signal, tool_command,
-    under_libtest, within,
+    CONNECTIONS, DEADLINE, KILLED_FROM_OUTSIDE, Lifeline, gone, last_words, run, signal,
+    tool_command, under_libtest, within,
 };
 
 #[remote]
@@ -93,7 +93,8 @@ fn print_without_line_break(bytes: usize) {
 async fn one_mebibyte_without_a_line_break_blocks_no_node() -> peer::Result {
     for connection in CONNECTIONS {
         let peer = ct_peer!({ connection: connection }).await?;
-        peer.call(print_without_line_break, (1 << 20,)).await?;
+        let call = peer.call(print_without_line_break, (1 << 20,));
+        call.timeout(DEADLINE).await?;
         peer.stop().await?;
 
         let output = last_words(&peer).await;
