@@ -10,10 +10,12 @@ use super::candidates::FileToCopy;
 
 /// The maximum number of files to copy.
 pub(super) const MAX_COPIED_FILES: usize = 1_000;
+/// The number of files from which a series counts as long.
+const LONG_SERIES: usize = 32;
 
 /// Reduces `found` to at most [`MAX_COPIED_FILES`] files, and returns the removed files. Files
 /// whose names differ only in their digits, such as `1.wal` and `2.wal`, form a series. The oldest
-/// files of the longest series are removed first. The rest has one file of each series in turn.
+/// files of the longest series are removed first.
 pub(super) fn take_excess_files(found: &mut Vec<FileToCopy>) -> Vec<FileToCopy> {
     sort::by_key(found, |file| std::cmp::Reverse(file.modified()));
 
@@ -38,18 +40,24 @@ pub(super) fn take_excess_files(found: &mut Vec<FileToCopy>) -> Vec<FileToCopy> 
     found.split_off(MAX_COPIED_FILES.min(found.len()))
 }
 
-/// Sorts the files that [`take_excess_files`] has left: logs first, and binary files last. Returns
-/// the number of logs.
+/// Puts text logs first and binary files last, and small files before large ones. Returns the
+/// number of text logs.
 ///
-/// The logs keep their order, so that a long series cannot use up the time for copying before a
-/// server's only log has had its turn. Among the other files, the small ones come first.
+/// A long series of logs, whose paths differ only in their digits, follows the other logs. It could
+/// otherwise use up the time for copying before a server's larger log has had its turn.
 pub(super) fn sort_for_copying(found: &mut [FileToCopy], binary_files: &HashSet<PathBuf>) -> usize {
     let is_binary = |file: &FileToCopy| binary_files.contains(&file.source);
     let is_text_log = |file: &FileToCopy| is_log(&file.source) && !is_binary(file);
+    let series = |file: &FileToCopy| file.bundle_path.replace(char::is_numeric, "");
+
+    let mut series_lengths = HashMap::new();
+    for file in found.iter() {
+        *series_lengths.entry(series(file)).or_insert(0) += 1;
+    }
 
     found.sort_by_cached_key(|file| {
-        let size = if is_text_log(file) { 0 } else { file.size() };
-        (is_binary(file), !is_log(&file.source), size)
+        let waits = is_text_log(file) && series_lengths[&series(file)] >= LONG_SERIES;
+        (is_binary(file), !is_log(&file.source), waits, file.size())
     });
     found.iter().filter(|file| is_text_log(file)).count()
 }
@@ -64,36 +72,37 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_log_does_not_wait_for_a_series_of_small_ones() {
+    fn a_large_log_does_not_wait_for_a_long_series_of_small_ones() {
         let directory = std::env::temp_dir().join(random_name("peer-order"));
-        fs::create_dir(&directory).unwrap();
-        let create = |(name, content): (&str, &str)| {
+        let create = |name: &str, content: &str| {
             let source = directory.join(name);
+            fs::create_dir_all(source.parent().unwrap()).unwrap();
             fs::write(&source, content).unwrap();
             FileToCopy {
                 status: FileStatus::of_path(&source).unwrap(),
-                bundle_path: format!("files/{name}"),
+                bundle_path: name.to_owned(),
                 read_path: source.clone(),
                 source,
             }
         };
-        let files = [
-            ("table", "\0"),
-            ("config", "a long text"),
-            ("pid", "1"),
-            ("server.log", "the largest file"),
-            ("1.log", ""),
-            ("2.log", ""),
-            ("3.log", ""),
+
+        let mut found = vec![
+            create("table", "\0"),
+            create("config", "a long text"),
+            create("pid", "1"),
+            create("server.log", "the largest file"),
+            create("crash.dump", "short"),
         ];
-        let mut found = Vec::from(files.map(create));
+        for number in 0..LONG_SERIES {
+            found.push(create(&format!("{number}.log"), ""));
+            found.push(create(&format!("jobs/{number}/out.log"), ""));
+        }
         let binary_files = HashSet::from([directory.join("table")]);
         fs::remove_dir_all(&directory).unwrap();
 
-        assert!(take_excess_files(&mut found).is_empty());
-        assert_eq!(sort_for_copying(&mut found, &binary_files), 4);
+        let log_count = sort_for_copying(&mut found, &binary_files);
         let paths: Vec<_> = found.iter().map(|file| &*file.bundle_path).collect();
-        assert!(paths[..2].contains(&"files/server.log"), "{paths:?}");
-        assert_eq!(paths[4..], ["files/pid", "files/config", "files/table"]);
+        assert_eq!(paths[..2], ["crash.dump", "server.log"]);
+        assert_eq!(paths[log_count..], ["pid", "config", "table"]);
     }
 }
