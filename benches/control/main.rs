@@ -47,7 +47,7 @@ const PARTS: [&str; 10] = [
 
 fn main() -> ExitCode {
     if std::env::var_os(output::PRINTER).is_some() {
-        return peer::__private::main();
+        return peer::__private::run_target();
     }
     let outcome =
         match std::env::args().find_map(|arg| Some(arg.strip_prefix(floor::CHILD)?.to_owned())) {

@@ -68,7 +68,7 @@ const MARKS: [Mark; 5] = [
 
 fn main() -> ExitCode {
     let outcome = match runs::role() {
-        Some(Role::Suite) => return peer::__private::main(),
+        Some(Role::Suite) => return peer::__private::run_target(),
         Some(Role::Bare { nodes, times, wait }) => bare::run(nodes, times, wait),
         None => run(),
     };
