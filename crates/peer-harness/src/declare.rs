@@ -36,7 +36,5 @@ pub(crate) use synchronous::block_on_body;
 pub use synchronous::synchronous;
 pub use tables::PEER_MAIN_MARKER;
 pub(crate) use tables::dropped_tables;
-#[cfg(feature = "harness")]
-pub(crate) use tables::dropped_tables_of_main;
 pub use test::{Body, Leaks, TESTS, Test};
 pub(crate) use test::{EachNodeFn, ScenarioBody, all_tests, is_test_executable};

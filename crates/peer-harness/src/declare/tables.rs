@@ -3,29 +3,21 @@
 use peer_base::os::link_tables::DROPPED_TABLES_HINT;
 use peer_runtime::facade::hook::PEER_HARNESS;
 
-/// Has an entry from `peer::main!()`. That entry is in the crate of the tests, so the linker treats
-/// it as it does those of tests and hooks. The entry of a library can survive without them, because
-/// rustc puts a pointer to it among the library's other data on Windows.
+/// Holds one entry for each `peer::main!()` in this executable.
 #[linkme::distributed_slice]
 pub static PEER_MAIN_MARKER: [u8];
 
-/// Returns the problem if the linker has removed the entry that this crate always has.
-pub(crate) fn dropped_tables() -> Option<String> {
-    PEER_HARNESS.is_empty().then(dropped_tables_message)
-}
-
-/// Like [`dropped_tables`], but also expects the entry of `peer::main!()`.
-#[cfg(feature = "harness")]
-pub(crate) fn dropped_tables_of_main() -> Option<String> {
-    if PEER_MAIN_MARKER.is_empty() {
-        return Some(dropped_tables_message());
-    }
-    dropped_tables()
-}
-
-fn dropped_tables_message() -> String {
-    format!(
-        "the linker has removed the tables of tests and hooks from this executable: \
-         {DROPPED_TABLES_HINT}"
-    )
+/// Returns the problem if the tables cannot be trusted. `table` must be one to which the crate of
+/// the tests has added an entry.
+///
+/// This crate's own entry can survive without those of the tests: on Windows, rustc puts a pointer
+/// to it among the other data of the library.
+pub(crate) fn dropped_tables<T>(table: &[T]) -> Option<String> {
+    let is_dropped = table.is_empty() || PEER_HARNESS.is_empty();
+    is_dropped.then(|| {
+        format!(
+            "the linker has removed the tables of tests and hooks from this executable: \
+             {DROPPED_TABLES_HINT}"
+        )
+    })
 }
