@@ -154,7 +154,7 @@ impl<C: Checker> OperationLog<C> {
             workload: Weak::new(),
             client_timing: ClientTiming::default(),
             retries: Retries::new(),
-            cluster_changes: watch::Sender::new(()),
+            cluster_changes: watch::channel(()).0,
             extended_waits: Arc::default(),
             rules,
             limits: DEFAULT_LIMITS,
